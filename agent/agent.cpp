@@ -234,7 +234,7 @@ Status ClientAgent::Impl::start() {
         std::make_unique<NodeMetrics>(NodeMetrics::Sources{*registry_, *host_, *devices_, logd_.get()},
                                       options_.config->telemetry(), *this->node(), client_.alloc_dir());
     disks_ = std::make_unique<DiskMonitor>(
-        std::vector{client_.state_dir(), client_.alloc_dir()}, *registry_,
+        with_data_root({client_.state_dir(), client_.alloc_dir()}, *options_.config), *registry_,
         [this] { change_node([this](model::Node& own) { disks_->apply(own); }); });
     make_link();
     make_service();
@@ -369,6 +369,7 @@ void ClientAgent::Impl::make_service() {
     };
     sources.devices = devices_.get();
     sources.metrics = metrics_.get();
+    sources.plugins = host_.get();
     sources.checks = &services_->results;
     sources.plugin_status_json = [this] { return host_->plugin_status_json(); };
     sources.restart_plugin = [this](const std::string& name, std::function<void(Status)> done) {

@@ -32,12 +32,19 @@ void collect_strings(const model::MapValue& block, std::string_view key, std::ve
 
 }  // namespace
 
+std::vector<std::string> with_data_root(std::vector<std::string> paths,
+                                        const agentconfig::AgentConfig& config) {
+    for (const auto& plugin : config.plugin())
+        if (plugin.name().ends_with("oci")) collect_strings(plugin.config(), "data_root", paths);
+    return paths;
+}
+
 Status hide_agent_files(const agentconfig::AgentConfig& config, const std::string& data_dir,
                         std::vector<std::string> config_paths) {
     agentconfig::Client client = config.client();
     complete_directories(client, data_dir);
     const auto& server = config.server();
-    auto paths = std::move(config_paths);
+    auto paths = with_data_root(std::move(config_paths), config);
     // /etc/drover.d is always hidden: it holds keys even if -config names only one file in it.
     paths.insert(paths.end(),
                  {"/etc/drover.d", data_dir, data_dir + "/server", server.data_dir(), client.state_dir(),

@@ -10,6 +10,10 @@
 
 namespace drover::agent {
 
+// Returns `paths` and the oci plugin's `data_root`, if that is set.
+std::vector<std::string> with_data_root(std::vector<std::string> paths,
+                                        const agentconfig::AgentConfig& config);
+
 // Hides `config_paths`, and the keys, logs and data directories named in `config`, from tasks that start
 // afterwards. The caller must hold the lock on the client's state directory.
 Status hide_agent_files(const agentconfig::AgentConfig& config, const std::string& data_dir,

@@ -8,6 +8,7 @@
 
 #include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
+#include "agent/host/image_client.h"
 #include "agent/link/node_credentials.h"
 #include "agent/logs/follow.h"
 #include "agent/metrics/node_metrics.h"
@@ -27,6 +28,8 @@ namespace {
 constexpr auto kAnswer = std::chrono::seconds(10);
 constexpr auto kPluginRestart =
     std::chrono::seconds(75);  // its shutdown, its launch at the longest, its config
+
+constexpr auto kImageCommand = std::chrono::seconds(60);  // the first list measures every layer
 
 constexpr auto kDriverComes = std::chrono::seconds(5);
 constexpr auto kDriverAgain = std::chrono::milliseconds(20);
@@ -350,6 +353,14 @@ Status NodeService::collect_alloc(const std::string& alloc_id) {
 Status NodeService::collect_all() {
     sources_.registry->collect_all();
     return {};
+}
+
+Result<std::string> NodeService::image_command(std::vector<std::string> command) {
+    return run_image_command(*sources_.plugins, std::move(command), kImageCommand);
+}
+
+Result<std::unique_ptr<ports::ExecSession>> NodeService::image_session(std::vector<std::string> command) {
+    return stream_image_command(*sources_.plugins, std::move(command));
 }
 
 }  // namespace drover::agent

@@ -20,6 +20,7 @@ class DeviceManager;
 class NodeCredentials;
 class NodeMetadata;
 class NodeMetrics;
+class PluginHost;
 
 class NodeService : public ports::NodePort {
  public:
@@ -36,6 +37,7 @@ class NodeService : public ports::NodePort {
         const DeviceManager* devices = nullptr;
         const CheckResults* checks = nullptr;
         NodeMetrics* metrics = nullptr;
+        PluginHost* plugins = nullptr;
         NodeMetadata* metadata = nullptr;
         NodeCredentials* credentials = nullptr;
         std::function<std::string()> plugin_status_json;
@@ -77,6 +79,8 @@ class NodeService : public ports::NodePort {
     Result<std::unique_ptr<ports::ExecSession>> upload(const ports::UploadRequest& request) override;
     Status collect_alloc(const std::string& alloc_id) override;
     Status collect_all() override;
+    Result<std::string> image_command(std::vector<std::string> command) override;
+    Result<std::unique_ptr<ports::ExecSession>> image_session(std::vector<std::string> command) override;
     std::map<std::string, std::map<std::string, std::string>> stats() const override;
     std::string plugin_status_json() const override;
     Status restart_plugin(const std::string& name) override;

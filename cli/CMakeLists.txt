@@ -50,6 +50,7 @@ drover_room(NAME cli PCH FULL
     namespace/quota_commands.cpp
     namespace/quota_text.cpp
     namespace/usage_command.cpp
+    node/image_commands.cpp
     node/node_access_commands.cpp
     node/node_config.cpp
     node/node_device_commands.cpp

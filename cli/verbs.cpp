@@ -33,6 +33,7 @@ std::vector<Command> fmt_commands();
 std::vector<Command> gang_commands();
 std::vector<Command> gossip_commands();
 std::vector<Command> health_commands();
+std::vector<Command> image_commands();
 std::vector<Command> migrate_hold_commands();
 std::vector<Command> job_commands();
 std::vector<Command> job_dispatch_commands();
@@ -109,6 +110,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     gang_commands,
     gossip_commands,
     health_commands,
+    image_commands,
     migrate_hold_commands,
     migrate_node_commands,
     job_commands,
@@ -180,6 +182,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"deployment", "Inspects and controls deployments"},
     {"eval", "Inspects and deletes evaluations"},
     {"gang", "Reaches the other members of a gang from inside a task"},
+    {"image", "Manages the container images on nodes"},
     {"job", "Runs, inspects and stops jobs", true},
     {"job periodic", "Controls periodic jobs"},
     {"job tag", "Manages job version tags"},

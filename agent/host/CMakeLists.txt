@@ -33,6 +33,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
     dial.cpp
     driver_client.cpp
     exec_stream.cpp
+    image_client.cpp
     msgpack.cpp
     plugin_claims.cpp
     plugin_host.cpp

@@ -7,6 +7,7 @@
 
 #include "agent/common/strand.h"
 #include "base/clock.h"
+#include "base/image_commands.h"
 #include "base/strings.h"
 #include "model/image_tasks.h"
 #include "model/isolation.h"
@@ -238,7 +239,7 @@ Result<DriverClient::InstancePtr> DriverClient::holding(std::string_view call,
                                                         const std::string& task_id) const {
     std::lock_guard lock(mutex_);
     if (!live_) return make_error(Code::Unavailable, "the plugin of driver \"{}\" is not running", name_);
-    if (tasks_.count(task_id) == 0) {
+    if (tasks_.count(task_id) == 0 && task_id != kImageCommandsId) {
         return make_error(Code::Unavailable,
                           "this instance of driver \"{}\" does not hold task {}: it must be recovered first",
                           name_, task_id);

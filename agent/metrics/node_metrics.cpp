@@ -5,9 +5,11 @@
 
 #include "agent/alloc/alloc_registry.h"
 #include "agent/devices/device_manager.h"
+#include "agent/host/image_client.h"
 #include "agent/host/plugin_host.h"
 #include "agent/logs/logd_client.h"
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "ports/metrics.h"
 #include "proto/agent/config.pb.h"
@@ -146,6 +148,7 @@ void NodeMetrics::write(const ports::MetricsScope& scope, cluster::MetricsRespon
     if (scope.node) {
         if (host_) write_host(out);
         write_plugins(out);
+        write_images(out);
         add_gauge(out, "client.logs.collector_up", labels_, streams.has_value());
         if (streams) write_logs(*streams, out);
     }
@@ -210,6 +213,16 @@ void NodeMetrics::write_plugins(cluster::MetricsResponse& out) {
         ports::add_counter(out, "client.plugin.restarts", labels, plugin.launches - first);
         add_gauge(out, "client.plugin.up", labels, plugin.state == PluginState::Healthy);
     }
+}
+
+void NodeMetrics::write_images(cluster::MetricsResponse& out) const {
+    const auto text = run_image_command(sources_.plugins, {"stats"}, std::chrono::seconds(1));
+    if (!text) return;
+    const auto stats = try_parse_json(*text);
+    add_gauge(out, "client.images.count", labels_, int_at(stats, "count"));
+    add_gauge(out, "client.images.bytes", labels_, int_at(stats, "bytes"));
+    ports::add_counter(out, "client.images.pulls", labels_, int_at(stats, "pulls"));
+    ports::add_counter(out, "client.images.pull_failures", labels_, int_at(stats, "pull_failures"));
 }
 
 void NodeMetrics::write_logs(const LogStreams& streams, cluster::MetricsResponse& out) const {

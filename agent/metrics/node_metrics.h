@@ -29,7 +29,7 @@ class NodeMetrics {
  public:
     struct Sources {
         const AllocRegistry& registry;
-        const PluginHost& plugins;
+        PluginHost& plugins;
         const DeviceManager& devices;
         LogdClient* logd;
     };
@@ -50,6 +50,7 @@ class NodeMetrics {
     Result<LogStreams> log_streams();
     void write_host(cluster::MetricsResponse& out);
     void write_plugins(cluster::MetricsResponse& out);
+    void write_images(cluster::MetricsResponse& out) const;
     void write_logs(const LogStreams& streams, cluster::MetricsResponse& out) const;
     void write_allocs(const ports::MetricsScope& scope, const LogStreams& streams,
                       cluster::MetricsResponse& out) const;

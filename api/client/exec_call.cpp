@@ -95,8 +95,13 @@ Result<std::unique_ptr<ExecCall>> ExecCall::open(Client& client, const ports::Ex
 Result<std::unique_ptr<ExecCall>> ExecCall::open(Client& client, const std::string& alloc_id,
                                                  std::string_view route, const QueryParams& query,
                                                  asio::io_context& io) {
-    auto target =
-        client.target(fmt::format("/v1/client/allocation/{}/{}", escape_segment(alloc_id), route), query);
+    return open(client, fmt::format("/v1/client/allocation/{}/{}", escape_segment(alloc_id), route), query,
+                io);
+}
+
+Result<std::unique_ptr<ExecCall>> ExecCall::open(Client& client, std::string_view path,
+                                                 const QueryParams& query, asio::io_context& io) {
+    const auto target = client.target(path, query);
     DROVER_TRY(auto connection, client.dial());
     auto state = std::make_shared<State>(io, std::move(connection));
     DROVER_CHECK(state->handshake(client, target, io));

@@ -28,6 +28,9 @@ class ExecCall {
     static Result<std::unique_ptr<ExecCall>> open(Client& client, const std::string& alloc_id,
                                                   std::string_view route, const QueryParams& query,
                                                   boost::asio::io_context& io);
+    // The same for any path, which is already escaped.
+    static Result<std::unique_ptr<ExecCall>> open(Client& client, std::string_view path,
+                                                  const QueryParams& query, boost::asio::io_context& io);
     ~ExecCall();
 
     void start(Handlers handlers);

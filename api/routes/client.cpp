@@ -2,15 +2,18 @@
 // /v1/client/*: what only the node that runs an allocation can answer. When this process runs it, the
 // NodePort is asked; else the request is passed on to that node's agent (proxy.cpp). Everything here may
 // block and runs on the pools.
+#include "api/exec/exec_socket.h"
 #include "api/routes/csi.h"
 #include "api/routes/exec.h"
 #include "api/routes/proxy.h"
 #include "api/server/body_pump.h"
 #include "api/server/context.h"
 #include "api/server/router.h"
+#include "api/server/services.h"
 #include "base/strings.h"
 #include "model/volumes.h"
 #include "ports/node_port.h"
+#include "proto/cluster/access.pb.h"
 #include "proto/cluster/node_identities.pb.h"
 
 namespace drover::api {
@@ -359,6 +362,59 @@ void restart_plugin(const ExchangePtr& exchange) {
     });
 }
 
+void reply_image_command(const ExchangePtr& exchange, ports::NodePort& node,
+                         std::vector<std::string> command) {
+    auto output = node.image_command(std::move(command));
+    if (output) return output->empty() ? exchange->reply_empty() : exchange->reply_json(std::move(*output));
+    if (output.error().code() == Code::FailedPrecondition)
+        return exchange->fail(409, output.error().message());
+    fail_client(exchange, output.error());
+}
+
+// Names the images that belong to one job's credentials only for callers who may also remove them.
+void list_images(const ExchangePtr& exchange) {
+    at_node(exchange, [](const ExchangePtr& on, ports::NodePort& node) {
+        if (on->services.open) return reply_image_command(on, node, {"list", "private"});
+        cluster::JudgeRequest request;
+        request.set_right("node:write");
+        request.mutable_query()->set_auth_token(token_of(on->request));
+        request.mutable_query()->set_allow_stale(true);
+        const auto list = [on, &node](const Result<cluster::JudgeResponse>& judged) {
+            std::vector<std::string> command{"list"};
+            if (judged && judged->allowed()) command.emplace_back("private");
+            on->run_blocking([on, &node, command] { reply_image_command(on, node, command); });
+        };
+        ports::call<cluster::JudgeResponse>(*on->services.options.cluster, "Access.Judge", std::move(request),
+                                            list, on->cancel);
+    });
+}
+
+void remove_image(const ExchangePtr& exchange) {
+    const auto image = exchange->request.param_or("image", "");
+    if (image.empty()) return exchange->fail(400, "missing image parameter");
+    at_node(exchange, [image](const ExchangePtr& on, ports::NodePort& node) {
+        reply_image_command(on, node, {"remove", image});
+    });
+}
+
+void serve_image_session(const ExchangePtr& exchange, const std::vector<std::string>& command) {
+    at_node(exchange, [command](const ExchangePtr& on, ports::NodePort& node) {
+        on->post([on, &node, command] {
+            serve_exec(on, false, [&node, command] { return node.image_session(command); });
+        });
+    });
+}
+
+void pull_image(const ExchangePtr& exchange) {
+    const auto image = exchange->request.param_or("image", "");
+    if (image.empty()) return exchange->fail(400, "missing image parameter");
+    serve_image_session(exchange, {"pull", image});
+}
+
+void import_image(const ExchangePtr& exchange) {
+    serve_image_session(exchange, {"import", exchange->request.param_or("name", "")});
+}
+
 constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/fs/ls/*", list_files, "read-fs"},
     {"GET", "/v1/client/fs/stat/*", stat_file, "read-fs"},
@@ -387,6 +443,11 @@ constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/metadata", read_node_meta, "node:read"},
     {"PUT", "/v1/client/metadata", apply_node_meta, "node:write"},
     {"PUT", "/v1/client/device/clear", clear_device_fault, "node:write"},
+    {"GET", "/v1/client/images", list_images, "node:read"},
+    {"DELETE", "/v1/client/images", remove_image, "node:write"},
+    {"GET", "/v1/client/images/pull", pull_image, "node:write"},
+    // An imported image runs in place of any job's image of that name, with that job's secrets.
+    {"GET", "/v1/client/images/import", import_image, "management"},
     {"GET", "/v1/plugins", plugins, "plugin:list|plugin:read"},
     {"PUT", "/v1/client/plugin/*/restart", restart_plugin, "node:write"},
 };

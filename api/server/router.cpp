@@ -213,11 +213,12 @@ bool tells_everybody(const Route& route) {
     return false;
 }
 
-// As in Nomad, a GET can also collect garbage and change gossip keys.
+// As in Nomad, a GET can also collect garbage and change gossip keys. One that opens a WebSocket can add
+// images.
 bool is_read(const Request& request, const RouteMatch& match) {
     if (request.method != "GET" && request.method != "HEAD") return false;
     if (match.route->pattern == "/v1/agent/keyring/*") return match.args[0] == "list";
-    return !match.route->pattern.ends_with("/gc");
+    return !match.route->pattern.ends_with("/gc") && !match.route->pattern.starts_with("/v1/client/images/");
 }
 
 void answer(const ExchangePtr& exchange) {

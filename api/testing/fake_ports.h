@@ -244,6 +244,10 @@ class FakeNode final : public ports::NodePort {
     Result<Pieces> pack_disk(const std::string&, const std::string&, bool) override {
         return Error(Code::PermissionDenied, "Permission denied");
     }
+    Result<std::string> image_command(std::vector<std::string> /*command*/) override { return "[]"; }
+    Result<std::unique_ptr<ports::ExecSession>> image_session(std::vector<std::string> /*command*/) override {
+        return Error(Code::FailedPrecondition, "no oci driver");
+    }
     Status collect_all() override { return {}; }
     std::map<std::string, std::map<std::string, std::string>> stats() const override { return sections; }
     std::string plugin_status_json() const override { return plugins; }

@@ -3,6 +3,7 @@
 
 #include <cstdlib>
 
+#include "agent/agent_files.h"
 #include "agent/common/disk_usage.h"
 #include "base/disk_space.h"
 #include "base/files.h"
@@ -66,15 +67,17 @@ Status check_configuration(const std::vector<std::string>& paths, Host& host, Re
     return {};
 }
 
-void check_disk(const Host& host, Report& report) {
-    const auto& path = host.config.data_dir();
+void check_disk(const Host& host, const std::string& path, Report& report) {
     model::HostDiskStats disk;
     if (!agent::read_disk_usage(path, disk) || disk.size() == 0) return;
     if (!is_disk_full(path))
         return report.ok("disk", fmt::format("{} has {} MiB free", path, disk.available() >> 20));
-    report.problem(Severity::Error, "disk", fmt::format("the file system of {} is full", path),
-                   "Free space or inodes there. Until then the agent cannot store its state or a renewed "
-                   "certificate.");
+    report.problem(
+        Severity::Error, "disk", fmt::format("the file system of {} is full", path),
+        path == host.config.data_dir()
+            ? "Free space or inodes there. Until then the agent cannot store its state or a renewed "
+              "certificate."
+            : "Free space or inodes there, for example with `drover image remove`.");
 }
 
 void check_host(std::vector<std::string> paths, Report& report) {
@@ -88,7 +91,8 @@ void check_host(std::vector<std::string> paths, Report& report) {
     const auto agent = host.configured ? check_agent(host, report) : AgentState::Stopped;
     check_ports(host, agent, report);
     if (host.configured) {
-        check_disk(host, report);
+        for (const auto& path : agent::with_data_root({host.config.data_dir()}, host.config))
+            check_disk(host, path, report);
         const auto tls = check_certificates(host, report);
         check_servers(host, agent, tls, report);
         check_clock_and_enrollment(host, agent, report);

@@ -36,6 +36,8 @@ std::string driver_fix(const agent::DriverStatus& driver) {
         return "Run `apt install runc`, or correct the plugin's runtime. Start a container with "
                "`--privileged`.";
     if (driver.name == "java") return "Run `apt install runc default-jre-headless`.";
+    if (driver.name == "oci" && mentions(driver.description, "data_root"))
+        return "Mount the disk and create the directory, or remove data_root from the oci plugin.";
     if (driver.name == "oci" && mentions(driver.description, "overlayfs"))
         return "Put the data directory on a volume with ext4, XFS or Btrfs.";
     if (driver.name == "oci") return "Run `apt install runc skopeo`.";

@@ -10,6 +10,7 @@ drover_room(NAME drivers_images ROOM drivers DEPS base crypto SUBS drivers_regis
     catalog.cpp
     collector.cpp
     image.cpp
+    import.cpp
     layer.cpp
     manifest.cpp
     pull.cpp

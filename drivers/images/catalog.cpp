@@ -6,8 +6,10 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "base/disk_usage.h"
 #include "base/files.h"
 #include "base/json.h"
+#include "base/strings.h"
 #include "base/uuid.h"
 
 namespace drover::drivers::images {
@@ -72,6 +74,37 @@ Status Catalog::write_hold(const std::string& name, const Hold& hold) const {
 void Catalog::end_hold(const std::string& name) const {
     if (const auto hold = read_hold(name)) ::utimensat(AT_FDCWD, record_path(hold->key).c_str(), nullptr, 0);
     ::unlink(hold_path(name).c_str());
+}
+
+// A pin is a file of its own, because each refresh of a tag replaces the record.
+Status Catalog::pin(const std::string& key) const {
+    DROVER_CHECK(make_dirs(pin_path()));
+    DROVER_CHECK(fsync_dir(dir_));
+    return write_file_durable(pin_path(key), "");
+}
+
+Status Catalog::unpin(const std::string& key) const {
+    if (!path_exists(pin_path(key))) return {};
+    DROVER_CHECK(remove_tree(pin_path(key)));
+    return fsync_dir(pin_path());
+}
+
+Status Catalog::remove_record(const std::string& key) const {
+    DROVER_CHECK(unpin(key));
+    return remove_tree(record_path(key));
+}
+
+bool Catalog::is_pinned(const std::string& key, const Record& record) const {
+    return record.identity == kImportIdentity || path_exists(pin_path(key));
+}
+
+uint64_t Catalog::layer_bytes(const std::string& chain_id) const {
+    if (const auto known = parse_uint(read_file(size_path(chain_id)).value_or(""))) return *known;
+    const uint64_t bytes = tree_disk_bytes(layer_path(chain_id));
+    // The layer may have been collected during the measurement.
+    if (const auto held = lock(LOCK_SH); held && path_exists(layer_path(chain_id)) && make_dirs(size_path()))
+        static_cast<void>(write_file(size_path(chain_id), std::to_string(bytes)));
+    return bytes;
 }
 
 bool Catalog::has_less_than(FreeSpace wanted) const {

@@ -11,6 +11,9 @@
 
 namespace drover::drivers::images {
 
+// The identity of the records that `drover image import` writes. Every task may use them.
+inline constexpr char kImportIdentity[] = "import";
+
 // A completed pull.
 struct Record {
     std::string repository;
@@ -40,6 +43,8 @@ class Catalog {
     std::string record_path(const std::string& key = "") const { return dir_ + "/records/" + key; }
     std::string layer_path(const std::string& chain_id = "") const { return dir_ + "/layers/" + chain_id; }
     std::string hold_path(const std::string& name = "") const { return dir_ + "/holds/" + name; }
+    std::string pin_path(const std::string& key = "") const { return dir_ + "/pins/" + key; }
+    std::string size_path(const std::string& chain_id = "") const { return dir_ + "/sizes/" + chain_id; }
     std::string pull_path(const std::string& key = "") const { return dir_ + "/pulls/" + key; }
     std::string lock_path(const std::string& name = "") const { return dir_ + "/locks/" + name; }
     std::string trash_path(const std::string& name = "") const { return dir_ + "/trash/" + name; }
@@ -56,6 +61,14 @@ class Catalog {
     Status write_record(const std::string& key, const Record& record) const;
     Status write_hold(const std::string& name, const Hold& hold) const;
     void end_hold(const std::string& name) const;  // also notes the time as the image's last use
+    Status pin(const std::string& key) const;
+    Status unpin(const std::string& key) const;
+    Status remove_record(const std::string& key) const;  // and its pin
+
+    // Returns whether the collector must keep the image although no task uses it.
+    bool is_pinned(const std::string& key, const Record& record) const;
+    // Returns a layer's disk usage, which is measured once. The caller must not hold the lock.
+    uint64_t layer_bytes(const std::string& chain_id) const;
 
     bool has_less_than(FreeSpace wanted) const;  // of bytes or inodes
 

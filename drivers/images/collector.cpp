@@ -20,6 +20,11 @@ int64_t age_ns(const std::string& path) {
     return std::max<int64_t>(0, unix_now() - info.st_mtim.tv_sec * kSecond - info.st_mtim.tv_nsec);
 }
 
+bool has_ended(const Catalog& catalog, const std::string& name, const Hold& hold) {
+    if (hold.dir.empty()) return age_ns(catalog.hold_path(name)) >= kPrefetchHoldNs;
+    return ::access(hold.dir.c_str(), F_OK) != 0 && errno == ENOENT;
+}
+
 // One pass of mark and sweep. It only moves directories to the trash, so that it holds the lock briefly.
 class Sweep {
  public:
@@ -34,8 +39,11 @@ class Sweep {
         DROVER_CHECK(sweep_holds());
         DROVER_CHECK(sweep_records());
         DROVER_TRY(const auto layers, list_dir(catalog_.layer_path()));
-        for (const std::string& layer : layers)
-            if (!live_layers_.contains(layer)) DROVER_CHECK(discard(catalog_.layer_path(layer)));
+        for (const std::string& layer : layers) {
+            if (live_layers_.contains(layer)) continue;
+            ::unlink(catalog_.size_path(layer).c_str());
+            DROVER_CHECK(discard(catalog_.layer_path(layer)));
+        }
         // Interrupted pulls go last, because a large image may need several attempts.
         if (low_space_ && !evicted_) return sweep_pulls(kRestartGraceNs);
         return evicted_;
@@ -72,7 +80,7 @@ class Sweep {
         for (const std::string& name : names) {
             const auto hold = catalog_.read_hold(name);
             if (!hold && hold.error().code() != Code::DataLoss) return hold.error();
-            if (!hold || has_ended(name, *hold)) {
+            if (!hold || has_ended(catalog_, name, *hold)) {
                 catalog_.end_hold(name);
                 continue;
             }
@@ -83,11 +91,6 @@ class Sweep {
         return {};
     }
 
-    bool has_ended(const std::string& name, const Hold& hold) const {
-        if (hold.dir.empty()) return age_ns(catalog_.hold_path(name)) >= kPrefetchHoldNs;
-        return ::access(hold.dir.c_str(), F_OK) != 0 && errno == ENOENT;
-    }
-
     Status sweep_records() {
         DROVER_TRY(const auto keys, list_dir(catalog_.record_path()));
         std::multimap<int64_t, std::string, std::greater<>> oldest_first;
@@ -95,10 +98,11 @@ class Sweep {
         for (const auto& [unused_ns, key] : oldest_first) {
             const auto record = catalog_.read_record(key);
             if (!record && record.error().code() != Code::DataLoss) return record.error();
-            const bool unused = delay_ns_ && !held_records_.contains(key);
+            const bool pinned = record && catalog_.is_pinned(key, *record);
+            const bool unused = delay_ns_ && !pinned && !held_records_.contains(key);
             const bool evict = unused && low_space_ && !evicted_ && unused_ns >= kRestartGraceNs;
             if (!record || evict || (unused && unused_ns >= *delay_ns_)) {
-                DROVER_CHECK(remove_tree(catalog_.record_path(key)));
+                DROVER_CHECK(catalog_.remove_record(key));
                 evicted_ |= evict;
                 if (record) log::info("images", "unused image removed", {{"repository", record->repository}});
                 continue;
@@ -142,6 +146,17 @@ Status empty_trash(const Catalog& catalog) {
 }
 
 }  // namespace
+
+Result<std::set<std::string>> records_in_use(const Catalog& catalog) {
+    std::set<std::string> keys;
+    DROVER_TRY(const auto names, list_dir(catalog.hold_path()));
+    for (const std::string& name : names) {
+        const auto hold = catalog.read_hold(name);
+        if (!hold && hold.error().code() != Code::DataLoss) return hold.error();
+        if (hold && !has_ended(catalog, name, *hold)) keys.insert(hold->key);
+    }
+    return keys;
+}
 
 Result<Collected> collect_garbage(const Catalog& catalog, std::optional<int64_t> delay_ns) {
     Collected result;

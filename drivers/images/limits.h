@@ -17,6 +17,7 @@ constexpr uint64_t kUnpackMemoryBytes = 1u << 30;
 
 constexpr int64_t kPrefetchHoldNs = 15 * kMinute;
 constexpr int64_t kResumeNs = 10 * kMinute;  // how long an interrupted pull's complete layers are kept
+constexpr int64_t kPinnedPullTimeoutNs = 24 * kHour;  // for `drover image pull` and `import`
 constexpr int64_t kCollectIntervalNs = kMinute;
 // Low disk space spares an image or a pull for this long after its last use, for a restarting task.
 constexpr int64_t kRestartGraceNs = kMinute;

@@ -2,7 +2,9 @@
 #include "drivers/images/store.h"
 
 #include <sys/file.h>
+#include <sys/stat.h>
 
+#include <algorithm>
 #include <thread>
 
 #include "base/files.h"
@@ -11,6 +13,7 @@
 #include "base/uuid.h"
 #include "drivers/images/collector.h"
 #include "drivers/images/image_ref.h"
+#include "drivers/images/import.h"
 #include "drivers/images/pull.h"
 #include "drivers/images/work_lock.h"
 
@@ -25,35 +28,47 @@ std::string hash_fields(std::initializer_list<std::string_view> fields) {
     return sha256_hex(joined);
 }
 
-// One call of Store::acquire().
+// Returns the identity of the plugin's credentials.
+std::string node_identity(const DockerPluginConfig& plugin) {
+    const DockerPluginAuth node = plugin.auth.value_or(DockerPluginAuth());
+    return hash_fields({node.config, node.helper});
+}
+
+std::string record_key(const std::string& identity, const ImageRef& image) {
+    return hash_fields({identity, fully_qualified(image).text()});
+}
+
+// One call of Store::acquire(), or one image of an import.
 class Acquisition {
  public:
     Acquisition(const std::string& dir, const ImageRef& image, const Request& request,
-                const DockerTaskConfig& task, const DockerPluginConfig& plugin)
+                const DockerTaskConfig& task, const DockerPluginConfig& plugin, bool imports = false)
         : catalog_(dir),
           shown_(image.text()),
           image_(fully_qualified(image)),
           request_(request),
           task_(task),
-          plugin_(plugin) {
+          plugin_(plugin),
+          imports_(imports) {
         pull_.source = {.registry = image_.registry, .name = image_.text(), .archive_fd = request.archive_fd};
         pull_.activity_timeout_ns = plugin.pull_activity_timeout.count();
         if (loads()) {
-            // An archive can claim any name, so no other task may find its record.
-            pull_.identities.push_back(new_uuid());
+            // A task's archive can claim any name, so no other task may find its record.
+            pull_.identities.push_back(imports ? kImportIdentity : new_uuid());
         } else {
             pull_.repository = image_.repository;
             if (task.auth && !task.auth->username.empty())
                 pull_.identities.push_back(
                     hash_fields({image_.registry, task.auth->username, task.auth->password}));
             // Every job can use the node's credentials, or none.
-            const DockerPluginAuth node = plugin.auth.value_or(DockerPluginAuth());
-            pull_.identities.push_back(hash_fields({node.config, node.helper}));
+            pull_.identities.push_back(node_identity(plugin));
         }
         pull_.key = key_for(pull_.identities.front());
     }
 
     Result<Image> run() {
+        if (!loads() && !task_.force_pull)
+            if (auto imported = hold(key_for(kImportIdentity))) return imported;
         // The hold also keeps the cached image from being collected while it is refreshed.
         auto cached = hold_cached();
         if (cached && !must_refresh()) return cached;
@@ -75,7 +90,7 @@ class Acquisition {
     }
     bool loads() const { return request_.archive_fd >= 0; }
     bool must_refresh() const { return task_.force_pull || image_.version() == "latest"; }
-    std::string key_for(const std::string& identity) const { return hash_fields({identity, image_.text()}); }
+    std::string key_for(const std::string& identity) const { return record_key(identity, image_); }
     void report(const std::string& message) const { request_.report(message, {{"image", shown_}}); }
 
     // Pulls the image. If the disk is full, deletes the unused images and tries again.
@@ -124,7 +139,8 @@ class Acquisition {
         for (bool announced = false;;) {
             DROVER_TRY(const auto state, lock.try_lock());
             if (state == WorkLock::State::Owned) return lead_pull(lock);
-            const auto note = try_parse_json(lock.note());
+            // Another import of the same name has another archive, so its result does not count.
+            const auto note = try_parse_json(imports_ ? "{}" : lock.note());
             if (member_at(note, "error"))
                 return Error(static_cast<Code>(int_at(note, "code")), text_at(note, "error"),
                              Retry{bool_at(note, "retry")});
@@ -150,6 +166,7 @@ class Acquisition {
         const Code code = image ? Code::Ok : image.error().code();
         const bool transient = !image && image.error().retry() == Retry::Yes;
         const bool resumable = !loads() && (transient || code == Code::Cancelled);
+        if (!loads() && code != Code::Cancelled) request_.count_pull(image.has_value());
         if (!resumable)
             static_cast<void>(remove_tree(catalog_.pull_path(pull.key)));  // or the collector will
         if (image) {
@@ -189,10 +206,53 @@ class Acquisition {
     const Request& request_;
     const DockerTaskConfig& task_;
     const DockerPluginConfig& plugin_;
+    const bool imports_;
     Pull pull_;
     const int64_t begun_ = mono_now();
     int64_t report_at_ = begun_ + kFirstProgressNs;
 };
+
+// Pulls an image for an operator, or imports it from the request's archive, and pins it.
+Status add_pinned(const Catalog& catalog, Request request, const std::string& name,
+                  const DockerPluginConfig& plugin) {
+    DROVER_TRY(const ImageRef image, parse_image(name));
+    const bool imports = request.archive_fd >= 0;
+    request.holder = new_uuid();
+    request.holder_dir = fmt::format("/proc/{}", ::getpid());  // a crash ends the hold
+    DockerTaskConfig task;
+    task.load = imports ? name : "";
+    task.force_pull = true;
+    task.image_pull_timeout = std::chrono::nanoseconds(kPinnedPullTimeoutNs);
+    const auto added = Acquisition(catalog.dir(), image, request, task, plugin, imports).run();
+
+    const auto lock = catalog.lock(LOCK_EX);
+    if (lock) catalog.end_hold(sha256_hex(request.holder));
+    if (!added || !lock) return added ? lock.error() : added.error();
+    // A name has at most one pinned image.
+    const std::string pulled_key = record_key(node_identity(plugin), image);
+    if (imports) return catalog.unpin(pulled_key);
+    DROVER_CHECK(catalog.pin(pulled_key));
+    DROVER_CHECK(catalog.remove_record(record_key(kImportIdentity, image)));
+    return fsync_dir(catalog.record_path());
+}
+
+// Returns the readable records by key. The caller holds the lock exclusively.
+Result<std::map<std::string, Record>> read_all_records(const Catalog& catalog) {
+    std::map<std::string, Record> records;
+    DROVER_TRY(const auto keys, list_dir(catalog.record_path()));
+    for (const std::string& key : keys) {
+        auto record = catalog.read_record(key);
+        if (!record && record.error().code() != Code::DataLoss) return std::move(record).error();
+        if (record) records.emplace(key, std::move(*record));
+    }
+    return records;
+}
+
+bool has_id_prefix(const Record& record, std::string_view prefix) {
+    constexpr size_t kIdDigitsMin = 12;
+    if (prefix.starts_with("sha256:")) prefix.remove_prefix(7);
+    return prefix.size() >= kIdDigitsMin && sha256_hex(record.configuration).starts_with(prefix);
+}
 
 }  // namespace
 
@@ -207,6 +267,83 @@ Result<Image> Store::acquire(const Request& request, const DockerTaskConfig& tas
 void Store::release(const std::string& holder) {
     const Catalog catalog(dir_);
     if (const auto lock = catalog.lock(LOCK_SH)) catalog.end_hold(sha256_hex(holder));
+}
+
+Status Store::pull_and_pin(Request request, const std::string& image, const DockerPluginConfig& plugin) {
+    return add_pinned(Catalog(dir_), std::move(request), image, plugin);
+}
+
+Status Store::import_archive(Request request, const ReadArchive& read, const std::string& name,
+                             const DockerPluginConfig& plugin) {
+    const Catalog catalog(dir_);
+    DROVER_CHECK(catalog.create());
+    const auto reserve_space = [&]() -> Status {
+        if (!catalog.has_less_than(kReservedSpace)) return {};
+        if (plugin.collection().image) DROVER_CHECK(collect_garbage(catalog, 0));
+        if (!catalog.has_less_than(kReservedSpace)) return {};
+        return Error(Code::ResourceExhausted, "not enough disk space in " + dir_);
+    };
+    DROVER_TRY(const auto received, receive_archive(dir_, read, name, reserve_space));
+    request.archive_fd = received.file.get();
+    for (const std::string& image : received.names) DROVER_CHECK(add_pinned(catalog, request, image, plugin));
+    return {};
+}
+
+Result<std::vector<StoredImage>> Store::list(const DockerPluginConfig& plugin) const {
+    const Catalog catalog(dir_);
+    std::vector<StoredImage> images;
+    if (!path_exists(catalog.trash_path())) return images;
+    DROVER_TRY(auto lock, catalog.lock(LOCK_EX));
+    DROVER_TRY(const auto records, read_all_records(catalog));
+    DROVER_TRY(const auto in_use, records_in_use(catalog));
+    lock.reset();
+    for (const auto& [key, record] : records) {
+        struct stat info {};
+        if (::stat(catalog.record_path(key).c_str(), &info) != 0) continue;  // collected meanwhile
+        StoredImage& image = images.emplace_back();
+        image.name = record.name.empty() ? record.repository : record.name;
+        image.id = "sha256:" + sha256_hex(record.configuration);
+        image.imported = record.identity == kImportIdentity;
+        if (!record.digest.empty() && !image.imported) image.digest = "sha256:" + record.digest;
+        for (const std::string& layer : record.parsed.chain_ids) image.bytes += catalog.layer_bytes(layer);
+        image.in_use = in_use.contains(key);
+        image.last_used_unix_ns = image.in_use ? unix_now() : info.st_mtim.tv_sec * kSecond;
+        image.pinned = catalog.is_pinned(key, record);
+        image.is_private = !image.pinned && record.identity != node_identity(plugin);
+    }
+    return images;
+}
+
+StoreUsage Store::usage() const {
+    const Catalog catalog(dir_);
+    const std::vector<std::string> none;
+    StoreUsage usage{.images = list_dir(catalog.record_path()).value_or(none).size()};
+    for (const std::string& layer : list_dir(catalog.layer_path()).value_or(none))
+        usage.bytes += catalog.layer_bytes(layer);
+    return usage;
+}
+
+Status Store::remove(const std::string& name_or_id) {
+    DROVER_TRY(const ImageRef image, parse_image(name_or_id));
+    const Catalog catalog(dir_);
+    const Error absent = make_error(Code::NotFound, "no image has the name or ID {:?}", name_or_id);
+    if (!path_exists(catalog.trash_path())) return absent;
+    DROVER_TRY(const auto lock, catalog.lock(LOCK_EX));
+    DROVER_TRY(auto records, read_all_records(catalog));
+    // Comparing keys also finds the records that lack a name.
+    std::erase_if(records, [&](const auto& entry) {
+        return entry.first != record_key(entry.second.identity, image) &&
+               !has_id_prefix(entry.second, name_or_id);
+    });
+    if (records.empty()) return absent;
+    DROVER_TRY(const auto in_use, records_in_use(catalog));
+    if (std::ranges::any_of(records, [&](const auto& entry) { return in_use.contains(entry.first); }))
+        return make_error(Code::FailedPrecondition,
+                          "image {:?} is in use by a task, a pull or a recent update; stop its jobs and try "
+                          "again later",
+                          name_or_id);
+    for (const auto& entry : records) DROVER_CHECK(catalog.remove_record(entry.first));
+    return fsync_dir(catalog.record_path());
 }
 
 std::optional<int64_t> Store::collect(const DockerPluginConfig& plugin) {

@@ -24,7 +24,25 @@ struct Request {
     std::function<void(const std::string& message, const std::map<std::string, std::string>& annotations)>
         report = [](const auto&, const auto&) {};
     std::function<bool()> cancelled = [] { return false; };  // polled ten times a second
+    // Called after each pull from a registry that this request has made itself, unless it was cancelled.
+    std::function<void(bool succeeded)> count_pull = [](bool) {};
 };
+
+struct StoredImage {
+    std::string name;  // without a tag, or empty, if version 0.2 stored the image
+    std::string id, digest;
+    uint64_t bytes = 0;  // includes the layers that it shares with other images
+    int64_t last_used_unix_ns = 0;
+    bool in_use = false, pinned = false, imported = false;
+    bool is_private = false;  // usable only with one task's credentials or `load` archive
+};
+
+struct StoreUsage {
+    uint64_t images = 0, bytes = 0;
+};
+
+// Returns the next piece of an archive, or an empty string at its end.
+using ReadArchive = std::function<Result<std::string>()>;
 
 class Store {
  public:
@@ -36,6 +54,18 @@ class Store {
                           const DockerPluginConfig& plugin);
     // Ends a hold, if there is one. Call unmount_root() first.
     void release(const std::string& holder);
+
+    // These two pin their images, which then stay until remove(). They need no holder in the request.
+    // Pulls an image with the plugin's credentials. It replaces an imported image of that name.
+    Status pull_and_pin(Request request, const std::string& image, const DockerPluginConfig& plugin);
+    // Stores the images of an archive under their own names, or its only image under `name`.
+    Status import_archive(Request request, const ReadArchive& read, const std::string& name,
+                          const DockerPluginConfig& plugin);
+
+    Result<std::vector<StoredImage>> list(const DockerPluginConfig& plugin) const;
+    StoreUsage usage() const;
+    // Removes all images with this name or ID prefix, or none if one is in use. collect() frees their space.
+    Status remove(const std::string& name_or_id);
 
     // Deletes leftovers of interrupted pulls, and unused images that are older than `gc.image_delay` or whose
     // space is needed. Returns the nanoseconds until the next call is due, or nullopt if none is before the

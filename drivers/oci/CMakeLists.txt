@@ -10,6 +10,7 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup net plugin-sdk
     network.cpp
     oci_config.cpp
     oci_driver.cpp
+    oci_images.cpp
     oci_start.cpp
     restricted.cpp
 )

@@ -13,6 +13,7 @@ const sdk::Schema<OciPluginConfig>& own_schema() {
     using C = OciPluginConfig;
     static const auto schema = sdk::Schema<C>()
                                    .optional("runtime", &C::runtime)
+                                   .optional("data_root", &C::data_root)
                                    .optional("bridge_name", &C::bridge_name)
                                    .optional("bridge_subnet", &C::bridge_subnet)
                                    .optional("bridge_subnet_ipv6", &C::bridge_subnet_ipv6)
@@ -69,6 +70,9 @@ sdk::HclSpec plugin_config_spec() {
 Result<OciPluginConfig> decode_plugin_config(std::string_view msgpack) {
     DROVER_TRY(OciPluginConfig config, own_schema().decode(msgpack));
     DROVER_CHECK(net::validate(config.bridge()).context("bridge_name and bridge_subnet"));
+    if (!config.data_root.empty() && !config.data_root.starts_with('/'))
+        return make_error(Code::InvalidArgument, "data_root: expected an absolute path, found {:?}",
+                          config.data_root);
     if (config.bridge_mtu != 0 && (config.bridge_mtu < 576 || config.bridge_mtu > UINT16_MAX))
         return make_error(Code::InvalidArgument, "bridge_mtu: expected 576 to 65535, found {}",
                           config.bridge_mtu);

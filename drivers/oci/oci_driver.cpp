@@ -58,7 +58,7 @@ sdk::Fingerprint OciDriver::fingerprint() {
     if (::geteuid() != 0) return undetected("requires root privileges");
     if (task_cgroup("").empty()) return undetected("requires cgroups");
     // Also covers images left by an earlier plugin process, and a disk that something else is filling.
-    if (path_exists(state_dir() + "/.images")) request_collection();
+    if (path_exists(images_dir())) request_collection();
     if (const Status repaired = path_exists(bundles_dir()) ? net::repair_firewall() : Status(); !repaired)
         log::warn(name(), "cannot restore the firewall rules", {{"error", repaired.error().message()}});
 
@@ -67,9 +67,10 @@ sdk::Fingerprint OciDriver::fingerprint() {
     if (!runtime) return undetected(runtime.error().message());
     if (::access(runtime->c_str(), X_OK) != 0) return undetected(Error::from_errno(*runtime).message());
     if (const auto skopeo = images::find_skopeo(); !skopeo) return undetected(skopeo.error().message());
-    if (is_on_overlayfs(state_dir()))
-        return undetected(
-            fmt::format("cannot store layers in {}, which is itself on overlayfs", state_dir()));
+    if (const auto mounted = check_data_root(); !mounted)
+        return cannot_start_tasks(mounted.error().message());
+    if (const auto dir = plugin.data_root.empty() ? state_dir() : plugin.data_root; is_on_overlayfs(dir))
+        return undetected(fmt::format("cannot store layers in {}, which is itself on overlayfs", dir));
     if (const auto usable = cgroup::require_resource_controllers(); !usable)
         return cannot_start_tasks(usable.error().message());
 
@@ -96,7 +97,8 @@ std::string OciDriver::runtime_version(const std::string& path) {
 
 Result<uint64_t> OciDriver::task_disk_usage(const std::string& task_id) {
     DROVER_TRY(const uint64_t deleted, ProcessDriver::task_disk_usage(task_id));
-    return deleted + tree_disk_bytes(bundle_dir(task_id));
+    const std::string dir = bundle_dir(task_id), layer_dir = writable_dir(dir);
+    return deleted + tree_disk_bytes(dir) + (layer_dir == dir ? 0 : tree_disk_bytes(layer_dir));
 }
 
 Status OciDriver::recover_task(const sdk::TaskHandle& handle) {
@@ -184,7 +186,10 @@ void OciDriver::run_collector() {
             last_sweep = mono_now();
         }
         const std::chrono::nanoseconds pause(std::min(period, store().collect(plugin).value_or(period)));
+        remove_orphaned_layers();
+        const images::StoreUsage usage = store().usage();
         lock.lock();
+        usage_ = usage;
         collector_wakeup_.wait_for(lock, pause, [&] { return collection_requested_ || closing_; });
     }
 }

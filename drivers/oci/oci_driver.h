@@ -36,6 +36,11 @@ class OciDriver : public ProcessDriver {
     Result<sdk::TaskStatus> inspect_task(const std::string& task_id) override;
     Result<uint64_t> task_disk_usage(const std::string& task_id) override;
     Status confine_task(const std::string& task_id, const std::string& shared_cpus) override;
+    // These also serve the commands in base/image_commands.h.
+    Result<sdk::ExecOutput> exec_task(const std::string& task_id, const std::vector<std::string>& command,
+                                      int64_t timeout_ns) override;
+    Result<sdk::ExitResult> exec_task_streaming(const std::string& task_id, const sdk::ExecRequest& request,
+                                                sdk::ExecStream& stream) override;
 
  private:
     // Stored in the bundle directory. It is not synced, because the task does not survive a reboot either.
@@ -65,13 +70,22 @@ class OciDriver : public ProcessDriver {
 
     OciPluginConfig config() const;
     std::string runtime_version(const std::string& path);  // of runc; runs it only after it has changed
-    images::Store store() const { return images::Store(state_dir() + "/.images"); }
+    std::string images_dir() const;
+    images::Store store() const { return images::Store(images_dir()); }
     std::string bundles_dir() const { return state_dir() + "/.oci"; }
     std::string bundle_dir(const std::string& task_id) const {
         return bundles_dir() + "/" + sdk::task_dir_name(task_id);
     }
 
-    images::Request image_request(const sdk::TaskConfig& task) const;
+    Status check_data_root() const;
+    // Creates the directory for the task's writable layer and volumes, and returns its path.
+    Result<std::string> make_layer_dir(const sdk::TaskConfig& task) const;
+    void remove_orphaned_layers() const;
+    Result<std::string> image_command(const std::vector<std::string>& command);
+    Status streamed_image_command(const std::vector<std::string>& command, sdk::ExecStream& stream);
+    void count_pull(bool succeeded) { ++(succeeded ? pulls_ : pull_failures_); }
+
+    images::Request image_request(const sdk::TaskConfig& task);
     Result<images::Image> acquire_image(const sdk::TaskConfig& task, const DockerTaskConfig& wanted);
     Status build_bundle(const sdk::TaskConfig& task, const images::Image& image, const cdi::Edits& edits,
                         Bundle bundle, Record& record);
@@ -86,6 +100,7 @@ class OciDriver : public ProcessDriver {
     void run_collector();
 
     std::atomic<int64_t> cores_ = 1;
+    std::atomic<uint64_t> pulls_ = 0, pull_failures_ = 0;
 
     mutable std::mutex mutex_;  // guards the members below
     OciPluginConfig config_ = *decode_plugin_config("");
@@ -93,6 +108,7 @@ class OciDriver : public ProcessDriver {
     std::map<std::string, std::shared_ptr<Start>> starts_;
     size_t free_slots_ = ProcessDriver::starts_at_once();
     std::condition_variable slot_freed_;
+    images::StoreUsage usage_;  // after the last collection
     bool collection_requested_ = false, closing_ = false;
     std::condition_variable collector_wakeup_;
     std::thread collector_;  // started once there is something to collect

@@ -90,18 +90,20 @@ void OciDriver::cancel_start(const std::string& task_id) {
     slot_freed_.notify_all();
 }
 
-images::Request OciDriver::image_request(const sdk::TaskConfig& task) const {
+images::Request OciDriver::image_request(const sdk::TaskConfig& task) {
     images::Request request;
     request.holder = task.id;
     request.report = [this, &task](const std::string& message, const StringMap& annotations) {
         context().emit_event({task.id, task.alloc_id, task.name, 0, message, annotations});
     };
+    request.count_pull = [this](bool succeeded) { count_pull(succeeded); };
     return request;
 }
 
 Status OciDriver::prefetch_task(const sdk::TaskConfig& task) {
     DROVER_TRY(const auto wanted, decode_task_config(task.msgpack_driver_config));
     if (!wanted.load.empty()) return {};  // the archive arrives with the new allocation
+    DROVER_CHECK(check_data_root());
     const auto image = store().acquire(image_request(task), wanted, config().docker);
     request_collection();
     return image ? Status() : Status(image.error());
@@ -178,6 +180,7 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     bundle.visible_limits = container_cgroup_limits(limits);
     DROVER_CHECK(set_isolation(request, bundle));
     DROVER_TRY(const auto edits, device_edits(request));
+    DROVER_CHECK(check_data_root());
 
     Record record;
     record.task_id = task.id;
@@ -210,7 +213,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
     record.ports = container_ports(task, request.config);
     record.own_cpuset = !request.config.cpuset_cpus.empty();
 
-    DROVER_TRY(const std::string files, make_writable_dir(dir, task));
+    DROVER_TRY(const std::string files, make_layer_dir(task));
     const bool restricted = task.isolation == Isolation::Restricted;
     const IdMap ids = restricted ? id_range_of(task.namespace_name) : IdMap();
     std::optional<IdMapper> mapper;
@@ -218,7 +221,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
     if (restricted) {
         bundle.id_map = ids;
         DROVER_TRY(mapper, IdMapper::create(ids, dir + kMappedDir));
-        DROVER_TRY(layers, map_layers(image, state_dir() + "/.images", *mapper));
+        DROVER_TRY(layers, map_layers(image, images_dir(), *mapper));
     }
     const Owner root_user{ids.first, ids.first};
     DROVER_TRY(const std::string root, images::mount_root(layers, files, root_user));

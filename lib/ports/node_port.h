@@ -120,6 +120,10 @@ class NodePort {
     virtual Status collect_alloc(const std::string& alloc_id) = 0;  // garbage-collects a terminal allocation
     virtual Status collect_all() = 0;
 
+    // These run a command from base/image_commands.h. FailedPrecondition if the node has no oci driver.
+    virtual Result<std::string> image_command(std::vector<std::string> command) = 0;
+    virtual Result<std::unique_ptr<ExecSession>> image_session(std::vector<std::string> command) = 0;
+
     // For `agent-info`: section -> key -> value.
     virtual std::map<std::string, std::map<std::string, std::string>> stats() const = 0;
     // State of every plugin instance, as JSON text for /v1/plugins and `drover plugin status`.

@@ -42,6 +42,7 @@ drover_python_test(NAME process_drivers LABEL e2e SCRIPT process_drivers_test.py
 drover_python_test(NAME docker LABEL e2e SCRIPT docker_test.py TIMEOUT 600)
 drover_python_test(NAME docker_jobs LABEL e2e SCRIPT docker_jobs_test.py TIMEOUT 600)
 drover_python_test(NAME images LABEL e2e SCRIPT images_test.py TIMEOUT 600)
+drover_python_test(NAME image_commands LABEL e2e SCRIPT image_commands_test.py TIMEOUT 600)
 drover_python_test(NAME image_updates LABEL e2e SCRIPT image_updates_test.py TIMEOUT 600)
 drover_python_test(NAME without_docker LABEL e2e SCRIPT without_docker_test.py TIMEOUT 600)
 drover_python_test(NAME plugin_new LABEL compiling PROCESSORS 2 SCRIPT plugin_new_test.py TIMEOUT 600)

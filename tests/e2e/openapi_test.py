@@ -16,6 +16,7 @@ import jsonschema  # type: ignore[import]
 
 from drover import BUILD, job, task, wait_for
 from enrollment import new_ca, new_machine
+from image_builder import Image, file
 from oidc import Provider
 from openapi_client import DOCUMENT, OPERATIONS, OpenApiClient, schema_errors
 from require import require
@@ -213,6 +214,12 @@ class Responses(unittest.TestCase):
             self.call("GET /v1/client/metadata")
             wait_for("the GPU", lambda: "GPU-0" in str(self.agent.get(f"/v1/node/{self.ids['node_id']}/devices")))
             self.call("PUT /v1/client/device/clear", {"DeviceID": "GPU-0"})
+            Path(archive := f"{self.agent.dir}/a.tar").write_bytes(Image([]).extend(file("a")).archive("a:1"))
+            self.agent.cli("image", "import", archive)
+            self.call("GET /v1/client/images")
+            self.call("DELETE /v1/client/images?image=a:1")
+            for target in ("import", "pull?image=invalid@digest"):
+                self.call(f"GET /v1/client/images/{target}", status=101)
             self.get("/v1/node/pool", "s", "/{name}", "/{name}/nodes", "/{name}/jobs")
             self.ids["name"] = "gpu"
             self.call("PUT /v1/node/pools", {"Name": "gpu"})
