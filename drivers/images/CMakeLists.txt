@@ -16,6 +16,7 @@ drover_room(NAME drivers_images ROOM drivers DEPS base crypto http SUBS drivers_
     decompress.cpp
     downloads.cpp
     image.cpp
+    import.cpp
     layer.cpp
     manifest.cpp
     pull.cpp
