@@ -18,7 +18,9 @@ drover_room(NAME cloud DEPS base crypto http SUBS base_regex
 target_link_libraries(drover_cloud PUBLIC PkgConfig::XML PRIVATE drover_jwt)
 drover_test(NAME cloud DEPS cloud http_testing jwt
   SRCS
+    aws_settings_test.cpp
     credentials_test.cpp
     discover_test.cpp
+    failures_test.cpp
 )
 drover_fuzz(NAME cloud SRCS cloud_fuzz.cpp DEPS cloud)

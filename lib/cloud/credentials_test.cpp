@@ -10,6 +10,7 @@
 #include "cloud/aws_profile.h"
 #include "cloud/aws_request.h"
 #include "cloud/credential_cache.h"
+#include "cloud/providers.h"
 #include "cloud/testing/fake_api.h"
 #include "jwt/token.h"
 
@@ -64,6 +65,7 @@ class CredentialsTest : public ::testing::Test {
     void SetUp() override {
         char name[] = "/tmp/drover-cloud-XXXXXX";
         variables_["HOME"] = ::mkdtemp(name);
+        variables_["HTTPS_PROXY"] = api_.url();  // receives the requests for public endpoints
     }
     void TearDown() override { EXPECT_TRUE(remove_tree(variables_["HOME"])); }
 
@@ -84,11 +86,19 @@ class CredentialsTest : public ::testing::Test {
         const auto keys = aws_credentials(api_.session(), profile);
         return keys ? keys->key_id : keys.error().message();
     }
+    std::string join_error(const std::string& query) {
+        const auto found = discover(*parse_discover_query(query), api_.session());
+        return found ? "" : found.error().message();
+    }
+    std::string ec2_error(const std::string& region) {
+        return join_error("provider=aws tag_key=k tag_value=v region=" + region);
+    }
     std::string google() {
         const auto found = google_credentials(api_.session(), "scope");
         return found ? found->token : found.error().message();
     }
 
+    static constexpr const char* kKeys = "aws_access_key_id = id\naws_secret_access_key = s\n";
     testing::FakeApi api_;
     std::map<std::string, std::string>& variables_ = api_.environment.variables;
 };
@@ -154,6 +164,122 @@ credential_process = echo secret && exit 3)");
     EXPECT_EQ(aws("role"), "assumed");
     EXPECT_EQ(aws("loop"), "AWS profile \"loop\": source_profile loops or links more than 8 profiles");
     EXPECT_EQ(aws("broken"), "AWS profile \"broken\": credential_process: exited with code 3");
+}
+
+TEST_F(CredentialsTest, RolesAreAssumedInTheRegionOfTheRequest) {
+    write(".aws/config", fmt::format("[default]\nrole_arn = r\nsource_profile = default\n{}", kKeys));
+    for (const std::string region : {"us-east-1", "eu-west-1", "eu-west-2", "us-gov-west-1"})
+        serve_role("AssumeRole", {"/" + region + "/sts/"}, region);
+    EXPECT_EQ(aws(), "us-east-1");
+    api_.on({"/placement/region "}, "eu-west-1");
+    EXPECT_EQ(aws(), "eu-west-1");
+    variables_["AWS_REGION"] = "eu-west-2";
+    EXPECT_EQ(aws(), "eu-west-2");
+    api_.on({"DescribeInstances", "Credential=us-gov-west-1/"}, "<DescribeInstancesResponse/>");
+    EXPECT_EQ(ec2_error("us-gov-west-1"), "");
+}
+
+TEST_F(CredentialsTest, ThrottlingByStsIsRetried) {
+    write(".aws/config", fmt::format("[default]\nrole_arn = r\nsource_profile = default\n{}", kKeys));
+    serve_role("AssumeRole", {}, "assumed");
+    api_.once("AssumeRole", "400 Bad Request",
+              "<ErrorResponse><Error><Code>Throttling</Code></Error></ErrorResponse>");
+    EXPECT_EQ(aws(), "assumed");
+}
+
+TEST_F(CredentialsTest, AwsFilesMayHaveColonsCarriageReturnsAndQuotedNames) {
+    write(".aws/credentials", "[default]\raws_access_key_id: colon\raws_secret_access_key: a=b\r");
+    ASSERT_EQ(aws(), "colon");
+    EXPECT_EQ(aws_credentials(api_.session())->secret, "a=b");
+    write(".aws/config", fmt::format("[profile \"my team\"]\n{}", kKeys));
+    variables_["AWS_DEFAULT_PROFILE"] = "my team";
+    EXPECT_EQ(aws(), "id");
+}
+
+TEST_F(CredentialsTest, AnUnusableAwsSourceDoesNotFallBackToTheInstanceRole) {
+    api_.on({"/security-credentials/ "}, "role");
+    api_.on({"/security-credentials/role "}, R"({"AccessKeyId": "instance", "SecretAccessKey": "s"})");
+    const auto expect_error = [&](const std::string& expected) {
+        const auto keys = aws_credentials(api_.session());
+        ASSERT_FALSE(keys) << expected;
+        EXPECT_EQ(keys.error().code(), Code::FailedPrecondition) << expected;
+        EXPECT_NE(keys.error().message().find(expected), std::string::npos) << keys.error().message();
+    };
+    for (const auto& [name, expected] : Parameters{{"AWS_PROFILE", "\"prdo\" does not exist"},
+                                                   {"AWS_DEFAULT_PROFILE", "\"prdo\" does not exist"},
+                                                   {"AWS_ACCESS_KEY_ID", "must be set together"},
+                                                   {"AWS_SECRET_ACCESS_KEY", "must be set together"},
+                                                   {"AWS_WEB_IDENTITY_TOKEN_FILE", "needs AWS_ROLE_ARN"}}) {
+        variables_[name] = "prdo";
+        expect_error(expected);
+        variables_.erase(name);
+    }
+    for (const auto& [settings, expected] :
+         Parameters{{"aws_access_key_id = id", "must be set together"},
+                    {"sso_session = s", "single sign-on"},
+                    {"source_profile = p", "source_profile needs role_arn"},
+                    {"services = s", "no [services s]"},
+                    {"role_arn = r\ncredential_source = Environment", "AWS_ACCESS_KEY_ID is not set"},
+                    {"role_arn = r\ncredential_source = EcsContainer", "expected AWS_CONTAINER_"},
+                    {"role_arn = r\nweb_identity_token_file = " + write("empty", "\n"), "is empty"}}) {
+        write(".aws/config", "[default]\n" + settings);
+        expect_error(expected);
+    }
+    write(".aws/config", "[profile prod]\nregion = eu-west-1");
+    variables_["AWS_PROFILE"] = "prod";
+    EXPECT_EQ(aws(), "instance");  // a profile need not have credentials
+}
+
+TEST_F(CredentialsTest, AwsEndpointsFollowTheEnvironmentAndTheProfile) {
+    variables_.erase("AWS_ENDPOINT_URL");
+    const auto host = [&](const std::string& settings) {
+        write(".aws/config", fmt::format("[default]\n{}{}", kKeys, settings));
+        ec2_error("eusc-de-east-1");
+        return split(api_.last_request(), ' ').at(1);  // of the proxy's CONNECT request
+    };
+    EXPECT_EQ(host(""), "ec2.eusc-de-east-1.amazonaws.eu:443");
+    EXPECT_EQ(host("use_fips_endpoint = true"), "ec2-fips.eusc-de-east-1.amazonaws.eu:443");
+    variables_["AWS_USE_DUALSTACK_ENDPOINT"] = "TRUE";
+    variables_["AWS_USE_FIPS_ENDPOINT"] = "false";
+    EXPECT_EQ(host("use_fips_endpoint = true"), "ec2.eusc-de-east-1.api.amazonwebservices.eu:443");
+    const std::string all = "endpoint_url = https://all.test\n";
+    const std::string own = all + "services = s\n[services s]\nec2 =\n  endpoint_url = https://own.test\n";
+    EXPECT_EQ(host(all), "all.test:443");
+    EXPECT_EQ(host(own), "own.test:443");
+    variables_["AWS_ENDPOINT_URL"] = "https://variable.test";
+    EXPECT_EQ(host(own), "variable.test:443");
+    variables_["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"] = "true";
+    EXPECT_EQ(host(own), "ec2.eusc-de-east-1.api.amazonwebservices.eu:443");
+}
+
+TEST_F(CredentialsTest, StsAndEc2TrustTheCaBundle) {
+    const http::testing::Authority authority;
+    const http::testing::Server secure(
+        [&](http::testing::Peer& peer) { peer.relay(http::parse_url(api_.url())->port); },
+        {.tls = authority.issue({"127.0.0.1"})});
+    variables_["AWS_ENDPOINT_URL"] = secure.url();
+    write(".aws/config", fmt::format("[default]\nrole_arn = r\nsource_profile = default\n{}", kKeys));
+    serve_role("AssumeRole", {}, "assumed");
+    api_.on({"DescribeInstances"}, "<DescribeInstancesResponse/>");
+    EXPECT_NE(ec2_error("eu-west-1").find("certificate"), std::string::npos);
+    variables_["AWS_CA_BUNDLE"] = write("ca.pem", authority.pem());
+    EXPECT_EQ(ec2_error("eu-west-1"), "");
+}
+
+TEST_F(CredentialsTest, AzureWorkloadIdentity) {
+    const std::string query = "provider=azure tag_name=k tag_value=v subscription_id=s";
+    variables_["AZURE_CLIENT_CERTIFICATE_PATH"] = "certificate";
+    EXPECT_TRUE(join_error(query).starts_with("AZURE_CLIENT_CERTIFICATE_PATH is not supported"));
+    variables_["AZURE_FEDERATED_TOKEN_FILE"] = write("federated", "a.b.c\n");
+    EXPECT_EQ(join_error(query), "AZURE_FEDERATED_TOKEN_FILE needs tenant_id and client_id");
+    variables_["AZURE_TENANT_ID"] = "t";
+    variables_["AZURE_CLIENT_ID"] = "c";
+    api_.on({"POST /t/oauth2/v2.0/token ", "client_assertion=a.b.c&", "jwt-bearer&client_id=c&grant_type="},
+            R"({"access_token": "workload"})");
+    api_.on({"/networkInterfaces?", "Bearer workload"}, "{}");
+    EXPECT_EQ(join_error(query), "");
+    variables_["AZURE_FEDERATED_TOKEN_FILE"] += ".missing";
+    EXPECT_TRUE(join_error(query).starts_with("AZURE_FEDERATED_TOKEN_FILE: ")) << join_error(query);
 }
 
 TEST_F(CredentialsTest, GoogleSourcesInIncreasingPrecedence) {

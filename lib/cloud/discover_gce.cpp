@@ -10,6 +10,9 @@
 namespace drover::cloud {
 namespace {
 
+constexpr const char* kInstanceFields =
+    "items/*/instances(labels,networkInterfaces/networkIP,status,tags/items),nextPageToken";
+
 // Matches the keys of the aggregated list, such as "zones/europe-west1-b".
 Result<Regex> zone_matcher(const DiscoverQuery& query) {
     const std::string pattern = query.get("zone_pattern", ".*");
@@ -17,6 +20,15 @@ Result<Regex> zone_matcher(const DiscoverQuery& query) {
     return Regex::compile("^zones/(?:" + pattern + ")$");
 }
 
+std::string instance_filter(const DiscoverQuery& query) {
+    std::string filter = R"((status="RUNNING"))";
+    if (query.has("tag_value")) filter += fmt::format(" AND (tags.items:{:?})", query.get("tag_value"));
+    if (query.has("label_key"))
+        filter += fmt::format(" AND (labels.{}={:?})", query.get("label_key"), query.get("label_value"));
+    return filter;
+}
+
+// Repeats the filter, which the API may have rejected and whose match of tags need not be exact.
 bool is_wanted_instance(const Document& instance, const DiscoverQuery& query) {
     if (instance["status"].text != "RUNNING") return false;
     if (query.has("label_key") && instance["labels"][query.get("label_key")].text != query.get("label_value"))
@@ -50,11 +62,13 @@ Result<Addresses> discover_gce(const DiscoverQuery& query, const Session& sessio
     const std::string url =
         fmt::format("{}/projects/{}/aggregated/instances?", api, http::escape_segment(project));
     Addresses addresses;
+    std::string filter = instance_filter(query);
     const auto read_page = [&](const std::string& token) -> Result<std::string> {
-        // A zone's outage must not hide the others. Pages are small, because instances include startup
-        // scripts.
-        const Parameters parameters{
-            {"returnPartialSuccess", "true"}, {"maxResults", "100"}, {"pageToken", token}};
+        const Parameters parameters{{"returnPartialSuccess", "true"},  // a zone's outage must not hide others
+                                    {"fields", kInstanceFields},
+                                    {"filter", filter},
+                                    {"maxResults", "500"},
+                                    {"pageToken", token}};
         const http::Request request{.url = url + encode_parameters(parameters),
                                     .headers = {{"Authorization", "Bearer " + credentials.token}}};
         DROVER_TRY(const Document page, session.call_json(request));
@@ -67,7 +81,13 @@ Result<Addresses> discover_gce(const DiscoverQuery& query, const Session& sessio
         }
         return page["nextPageToken"].text;
     };
-    DROVER_CHECK(for_each_page(read_page).context("list Compute Engine instances"));
+    Status listed = for_each_page(read_page);
+    // Google does not document filters on lists, such as the tags.
+    if (!listed && listed.error().message().starts_with("bad response code: 400")) {
+        filter.clear();
+        listed = for_each_page(read_page);
+    }
+    DROVER_CHECK(std::move(listed).context("list Compute Engine instances"));
     return addresses;
 }
 

@@ -127,6 +127,33 @@ TEST_F(DiscoverTest, ComputeEngine) {
     EXPECT_TRUE(find(query).ends_with("expected a JSON object"));
 }
 
+TEST_F(DiscoverTest, ComputeEngineFiltersOnTheServer) {
+    api_.on({"/default/token "}, R"({"access_token": "t"})");
+    api_.on({"/instances?"}, R"({"items": {"zones/a": {"instances": [
+        {"status": "RUNNING", "tags": {"items": ["srv"]}, "labels": {"k": "v"},
+         "networkInterfaces": [{"networkIP": "10.0.0.1"}]}]}}})");
+    const auto sent = [&](const std::string& name, const std::string& value) {
+        return api_.last_request().find(encode_parameters({{name, value}}) + "&") != std::string::npos;
+    };
+    const std::string query = "provider=gce project_name=p tag_value=srv label_key=k label_value=v";
+    const std::string fields =
+        "items/*/instances(labels,networkInterfaces/networkIP,status,tags/items),nextPageToken";
+    EXPECT_EQ(find(query), "10.0.0.1");
+    EXPECT_TRUE(sent("filter", R"((status="RUNNING") AND (tags.items:"srv") AND (labels.k="v"))"));
+    EXPECT_TRUE(sent("fields", fields));
+    api_.on({"filter="}, R"({"error": {"message": "invalid filter"}})", "400 Bad Request");
+    EXPECT_EQ(find(query), "10.0.0.1");
+    EXPECT_TRUE(sent("fields", fields));
+}
+
+TEST_F(DiscoverTest, AFailingMetadataServiceDoesNotSelectAnotherRegion) {
+    api_.environment.variables["AWS_REGION"] = "eu-west-2";
+    api_.on({"/eu-west-2/ec2/"}, ec2_page("<privateIpAddress>10.0.0.1</privateIpAddress>", ""));
+    EXPECT_EQ(find(aws_), "10.0.0.1");
+    api_.on({"/placement/region "}, "", "503 Unavailable");
+    EXPECT_EQ(find(aws_), "region is not set: metadata service: bad response code: 503 (after 6 attempts)");
+}
+
 TEST_F(DiscoverTest, Azure) {
     const auto page = [](const std::string& role, const std::string& address, const std::string& next) {
         return R"({"value": [{"tags": {"Role": ")" + role +
