@@ -22,6 +22,7 @@ drover_room(NAME fingerprint PCH FULL DEPS base proto cgroup http oneshot LIBS P
     signals.cpp
     storage.cpp
 )
+target_link_libraries(drover_fingerprint PRIVATE drover_cloud)
 drover_test(NAME fingerprint PCH FULL DEPS fingerprint http_testing
   SRCS
     clouds_test.cpp

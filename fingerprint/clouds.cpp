@@ -4,8 +4,8 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/strings.h"
+#include "cloud/metadata.h"
 #include "fingerprint/detector.h"
-#include "http/client.h"
 
 namespace drover::fingerprint {
 namespace {
@@ -16,29 +16,36 @@ bool firmware_matches(const Input& input, const char* file, std::string_view tex
                std::string::npos;
 }
 
+// Returns the URL that the environment variable sets, or else `base` followed by `path`.
+std::string metadata_url(const char* variable, const char* path,
+                         const std::string& base = "http://169.254.169.254") {
+    const char* other = std::getenv(variable);
+    std::string url = other != nullptr && *other != '\0' ? other : fmt::format("{}/{}", base, path);
+    if (!url.ends_with('/')) url += '/';
+    return url;
+}
+
 class Metadata {
  public:
-    // The environment variable `variable` overrides the service's URL.
-    Metadata(model::Node& node, std::string cloud, const char* variable, const char* path,
-             http::Headers first_headers = {})
-        : headers(std::move(first_headers)), node_(node), cloud_(std::move(cloud)) {
-        const char* other = std::getenv(variable);
-        base_ = other && *other ? other : fmt::format("http://169.254.169.254/{}", path);
-        if (!base_.ends_with('/')) base_ += '/';
-    }
+    using Service = cloud::MetadataService;
 
-    // Fetches `path` from the metadata service. Returns an empty string unless the response has status 200.
-    // Once a request gets no response, later calls return an empty string without sending anything.
-    std::string get(const std::string& path, const char* method = "GET") {
-        constexpr uint64_t kResponseBytesMax = 1 << 20;
-        if (!status) return "";
-        http::Request request;
-        request.method = method;
-        request.url = base_ + path;
-        request.headers = headers;
-        const auto response = client_.call(std::move(request), deadline_ - mono_now(), kResponseBytesMax);
-        if (!response) status = make_error(Code::Unavailable, "{}: {}", base_, response.error().message());
-        return response && response->status == 200 ? std::string(trim(response->body)) : "";
+    Metadata(model::Node& node, std::string cloud, std::string url, http::Headers headers = {},
+             Service::Protocol protocol = Service::Protocol::Plain)
+        : node_(node),
+          cloud_(std::move(cloud)),
+          url_(std::move(url)),
+          service_(session_, {url_, std::move(headers), protocol, Service::Presence::Expected}) {}
+
+    // Returns an empty string for a missing value, and after a failure, which it records in `status`. Once
+    // the service is unavailable, later calls send nothing.
+    std::string get(const std::string& path) {
+        if (unavailable_) return "";
+        const auto value = service_.get(path);
+        if (value) return std::string(trim(*value));
+        if (value.error().code() == Code::NotFound) return "";
+        unavailable_ = value.error().retry() == Retry::Yes;
+        if (status) status = make_error(Code::Unavailable, "{}: {}", url_, value.error().message());
+        return "";
     }
     nlohmann::json get_json(const std::string& path) { return try_parse_json(get(path)); }
 
@@ -58,15 +65,16 @@ class Metadata {
         if (!id.empty()) (*node_.mutable_links())[name] = valid_utf8(id);
     }
 
-    http::Headers headers;
     Status status;
 
  private:
     model::Node& node_;
-    const std::string cloud_;
-    std::string base_;
-    const http::Client client_;
-    const int64_t deadline_ = mono_now() + 5 * kSecond;
+    const std::string cloud_, url_;
+    const cloud::Environment environment_;
+    http::Canceller canceller_;
+    const cloud::Session session_{environment_, canceller_, {.deadline = mono_now() + 5 * kSecond}};
+    Service service_;
+    bool unavailable_ = false;
     int count_ = 0;
 };
 
@@ -80,17 +88,20 @@ Status detect_aws(const Input& input, model::Node& node) {
     if (!firmware_matches(input, "sys_vendor", "amazon") &&
         !firmware_matches(input, "bios_version", "amazon"))
         return {};
-    Metadata aws(node, "aws", "AWS_ENV_URL", "latest/", {{"X-aws-ec2-metadata-token-ttl-seconds", "60"}});
-    const auto token = aws.get("api/token", "PUT");
-    aws.headers.clear();
-    if (!token.empty()) aws.headers.push_back({"X-aws-ec2-metadata-token", token});
+    const auto settings = cloud::AwsSettings::load(cloud::Environment::of_process());
+    if (!settings) return Error(Code::FailedPrecondition, settings.error().message());
+    Metadata aws(node, "aws", metadata_url("AWS_ENV_URL", "latest/", settings->metadata_url), {},
+                 Metadata::Service::Protocol::Aws);
     const auto take = [&aws](const std::string& key, std::string_view unique = "") {
         return aws.set(fmt::format("{}{}", unique, replace_all(key, "/", ".")), aws.get("meta-data/" + key));
     };
     for (const char* key : {"ami-id", "instance-life-cycle", "instance-type"}) take(key);
-    for (const char* key :
-         {"hostname", "local-hostname", "local-ipv4", "public-hostname", "public-ipv4", "mac"})
+    for (const char* key : {"hostname", "local-hostname", "local-ipv4", "public-hostname", "public-ipv4"})
         take(key, "unique.");
+    if (const auto mac = take("mac", "unique."); !mac.empty()) {
+        const auto addresses = aws.get(fmt::format("meta-data/network/interfaces/macs/{}/ipv6s", mac));
+        aws.set("unique.public-ipv6", addresses.substr(0, addresses.find('\n')));
+    }
     const auto zone = take("placement/availability-zone"), id = take("instance-id", "unique.");
     if (!id.empty()) aws.link("aws.ec2", zone + "." + id);
     return aws.status;
@@ -98,7 +109,8 @@ Status detect_aws(const Input& input, model::Node& node) {
 
 Status detect_gce(const Input& input, model::Node& node) {
     if (!firmware_matches(input, "product_name", "google compute engine")) return {};
-    Metadata gce(node, "gce", "GCE_ENV_URL", "computeMetadata/v1/instance/", {{"Metadata-Flavor", "Google"}});
+    Metadata gce(node, "gce", metadata_url("GCE_ENV_URL", "computeMetadata/v1/instance/"),
+                 {{"Metadata-Flavor", "Google"}});
     gce.link("gce", gce.set("unique.id", gce.get("id")));
     gce.set("unique.hostname", gce.get("hostname"));
     for (const char* key : {"cpu-platform", "scheduling/automatic-restart", "scheduling/on-host-maintenance",
@@ -127,7 +139,8 @@ Status detect_gce(const Input& input, model::Node& node) {
 
 Status detect_azure(const Input& input, model::Node& node) {
     if (!firmware_matches(input, "chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77")) return {};
-    Metadata azure(node, "azure", "AZURE_ENV_URL", "metadata/instance/", {{"Metadata", "true"}});
+    Metadata azure(node, "azure", metadata_url("AZURE_ENV_URL", "metadata/instance/"),
+                   {{"Metadata", "true"}});
     const auto take = [&azure](const char* key, const std::string& path) {
         return azure.set(key, azure.get(path + "?api-version=2019-06-04&format=text"));
     };
@@ -151,7 +164,7 @@ Status detect_azure(const Input& input, model::Node& node) {
 
 Status detect_digitalocean(const Input& input, model::Node& node) {
     if (!firmware_matches(input, "sys_vendor", "digitalocean")) return {};
-    Metadata ocean(node, "digitalocean", "DO_ENV_URL", "metadata/v1/");
+    Metadata ocean(node, "digitalocean", metadata_url("DO_ENV_URL", "metadata/v1/"));
     ocean.link("digitalocean", ocean.set("unique.id", ocean.get("id")));
     ocean.set("unique.hostname", ocean.get("hostname"));
     ocean.set("region", ocean.get("region"));

@@ -18,6 +18,8 @@ class Cloud : public testing::Test {
         EXPECT_TRUE(make_dirs(root_ + "/sys/class/dmi/id"));
         for (const char* variable : {"AWS_ENV_URL", "GCE_ENV_URL", "AZURE_ENV_URL", "DO_ENV_URL"})
             ::setenv(variable, service_.url().c_str(), 1);
+        for (const char* variable : {"AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"})
+            ::setenv(variable, "/nonexistent", 1);
     }
     ~Cloud() override { EXPECT_TRUE(remove_tree(root_)); }
 
@@ -36,11 +38,30 @@ class Cloud : public testing::Test {
         return join({lines.begin(), lines.end()}, " ");
     }
 
+    // Replaces the next response for a path. An empty status closes the connection.
+    void fail_once(const std::string& path, const std::string& status) {
+        const std::lock_guard lock(failures_mutex_);
+        failures_[path] = status;
+    }
+    std::optional<std::string> take_failure(const std::string& path) {
+        const std::lock_guard lock(failures_mutex_);
+        const auto entry = failures_.extract(path);
+        return entry ? std::optional(entry.mapped()) : std::nullopt;
+    }
+
+    std::string retry_after_ = "0";
     std::string root_, header_;  // every request must contain header_
     std::map<std::string, std::string> responses_;
+    std::map<std::string, std::string> failures_;
+    std::mutex failures_mutex_;
     http::testing::Server service_{[this](http::testing::Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();) {
             const auto target = split(request, ' ').at(1), path = target.substr(1, target.find('?') - 1);
+            if (const auto failure = take_failure(path)) {
+                if (failure->empty()) return;
+                peer.answer("", *failure, "Retry-After: " + retry_after_ + "\r\n");
+                continue;
+            }
             const bool known = responses_.contains(path) &&
                                (request.starts_with("PUT") || request.find(header_) != request.npos);
             peer.answer(known ? responses_.at(path) : "", known ? "200 OK" : "404 Not Found");
@@ -91,6 +112,43 @@ TEST_F(Cloud, Aws) {
     EXPECT_EQ(found(),
               "aws.ec2=eu-west-1a.i-1 platform.aws.instance-type=p5.48xlarge "
               "platform.aws.placement.availability-zone=eu-west-1a unique.platform.aws.instance-id=i-1");
+}
+
+TEST_F(Cloud, AwsReportsTheFirstIpv6Address) {
+    firmware("sys_vendor", "Amazon EC2\n");
+    responses_ = {{"meta-data/mac", "0a:01"},
+                  {"meta-data/network/interfaces/macs/0a:01/ipv6s", "2001:db8::1\n2001:db8::2"}};
+    EXPECT_EQ(found(), "unique.platform.aws.mac=0a:01 unique.platform.aws.public-ipv6=2001:db8::1");
+}
+
+TEST_F(Cloud, AwsUsesTheMetadataEndpointOfTheSdks) {
+    firmware("sys_vendor", "Amazon EC2\n");
+    responses_ = {{"latest/meta-data/ami-id", "ami-1"}};
+    ::setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", service_.url().c_str(), 1);
+    ::unsetenv("AWS_ENV_URL");
+    EXPECT_EQ(found(), "platform.aws.ami-id=ami-1");
+    ::setenv("AWS_ENV_URL", service_.url().c_str(), 1);
+    ::unsetenv("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+}
+
+TEST_F(Cloud, TransientFailuresAreRetried) {
+    firmware("sys_vendor", "Amazon EC2\n");
+    header_ = "X-aws-ec2-metadata-token: t1";
+    responses_ = {{"api/token", "t1"}, {"meta-data/ami-id", "ami-1"}};
+    fail_once("api/token", "");
+    fail_once("meta-data/ami-id", "503 Unavailable");
+    EXPECT_EQ(found(), "platform.aws.ami-id=ami-1");
+}
+
+// The error lets the fingerprint block retry, or stop the agent.
+TEST_F(Cloud, OnlyNotFoundMeansAbsent) {
+    firmware("sys_vendor", "DigitalOcean\n");
+    retry_after_ = "3600";
+    for (const std::string status : {"403", "429", "503"}) {
+        fail_once("region", status + " Failure");
+        const std::string error = found();
+        EXPECT_NE(error.find("bad response code: " + status), std::string::npos) << error;
+    }
 }
 
 TEST_F(Cloud, Gce) {
