@@ -126,7 +126,15 @@ class Spark4(FrameworkTest):
     def wait_nothing_left(self) -> None:
         wait_for("all executors end", lambda: not self.children("pending", "running") and not any(
             alloc["ClientStatus"] in ("pending", "running") for alloc in self.allocs()), every=0.3)
-        wait_for("the watchdog's exit", lambda: not self.server.find_processes("WatchdogMain"))
+        wait_for("the watchdog's exit", lambda: not self.watchdogs())
+
+    def watchdogs(self) -> list[int]:
+        found = []
+        for path in Path("/proc").glob("[0-9]*/cmdline"):
+            with contextlib.suppress(OSError):
+                if b"WatchdogMain" in (command := path.read_bytes()) and bytes(self.directory) in command:
+                    found.append(int(path.parent.name))
+        return found
 
     def children(self, *statuses: str) -> list[str]:
         return [child["ID"] for child in self.get(f"/v1/jobs?prefix={self.name}/")
@@ -218,6 +226,22 @@ class Spark4(FrameworkTest):
         app.kill()
         self.wait_nothing_left()
         self.assertEqual(len(self.allocs()), 2)
+
+    def test_lost_driver_machine(self) -> None:
+        """Nothing cancels the executors or closes their connections, and connection attempts get no response."""
+        app = self.submit({"executor.instances": 4, "driver.port": 7077, "network.timeout": "60s"})
+        app.begin("2")
+        busy = app.wait("two busy executors", lambda: len(found := self.busy()) == 2 and found)
+        app.wait("two queued executors", lambda: len(self.children("pending")) == 2)
+        self.server.machine.ok("ip rule add sport 7077 blackhole")
+        self.addCleanup(self.server.machine.ok, "ip rule del sport 7077 blackhole")
+        watchdog, = self.watchdogs()
+        os.kill(watchdog, signal.SIGKILL)
+        app.kill()
+        wait_for("the running executors end", lambda: not busy.keys() & self.children("running"), PATIENCE, every=1)
+        wait_for("the queued executors end", lambda: not self.children("pending", "running"), PATIENCE, every=1)
+        self.assertEqual(len(self.allocs()), 4)
+        self.assertRegex(self.logs(self.name + "/", "-stderr"), r"timed out.*\b15000 ms")
 
     def test_driver_killed_during_a_dispatch(self) -> None:
         self.register_executor(gpus=3)  # never fits

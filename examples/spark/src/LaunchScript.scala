@@ -37,7 +37,8 @@ final class LaunchScript(sc: SparkContext, appId: String) {
     val libraries = conf.get(config.EXECUTOR_LIBRARY_PATH)
       .map(path => "export LD_LIBRARY_PATH=" + quote(path) + "${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}")
     val classPath = conf.get(config.EXECUTOR_CLASS_PATH).fold("")(path => quote(path + ":"))
-    val options = s"-Xmx${sc.executorMemory}m" +: (Utils.sparkJavaOpts(conf, SparkConf.isExecutorStartupConf) ++
+    val options = s"-Xmx${sc.executorMemory}m" +: (lostDriverDefaults ++
+      Utils.sparkJavaOpts(conf, SparkConf.isExecutorStartupConf) ++
       Utils.splitCommandString(Utils.substituteAppNExecIds(conf.get("spark.executor.extraJavaOptions", ""), appId, id)))
     val driverUrl = RpcEndpointAddress(
       conf.get(config.DRIVER_HOST_ADDRESS), conf.get(config.DRIVER_PORT), CoarseGrainedSchedulerBackend.ENDPOINT_NAME)
@@ -56,6 +57,14 @@ final class LaunchScript(sc: SparkContext, appId: String) {
       "org.apache.spark.executor.CoarseGrainedExecutorBackend",
       """--hostname "$NOMAD_IP_blocks" --bind-address "$SPARK_LOCAL_IP"""",
       arguments.map(quote).mkString(" ")).mkString(" ")).mkString("", "\n", "\n")
+  }
+
+  /** Limits how long an executor holds its resources if the driver's machine is lost. The user's settings win. */
+  private def lostDriverDefaults: Seq[String] = {
+    // After this many missed heartbeats, a live driver has given up on the executor too.
+    val heartbeats = conf.getTimeAsSeconds("spark.network.timeout", "120s") * 1000 /
+      conf.get(config.EXECUTOR_HEARTBEAT_INTERVAL)
+    Seq(s"-Dspark.executor.heartbeat.maxFailures=${heartbeats.max(3)}", "-Dspark.rpc.io.connectionCreationTimeout=15s")
   }
 
   /** Lists the GPUs for Spark's scheduler. A task's visible devices are numbered from 0. */
