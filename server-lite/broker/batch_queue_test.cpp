@@ -97,6 +97,41 @@ TEST(Backfill, AnEndlessJobDoesNotFreezeTheCluster) {
     EXPECT_EQ(s.submit("limited", 4, 12, "b"), "limited");
 }
 
+// Returns how many scheduler runs place nothing while forecasting the start of the last of `waiting` jobs.
+int failed_runs_in_forecast(size_t waiting, int64_t gpus) {
+    QueueScenario s(4);
+    for (int i = 0; i < 16; ++i) s.submit(fmt::format("running-{}", i), 1, 1 + i);
+    for (size_t i = 1; i < waiting; ++i)
+        s.submit(std::to_string(i), 1 + i % 2, 20 + static_cast<int64_t>(i), fmt::format("team-{}", i / 2));
+    s.submit("last", gpus, 100, "z");
+    const auto state = s.cluster().state();
+    const auto last = s.cluster().queue().entries(*state).back();
+    EXPECT_EQ(last.eval->job_id(), "last");
+    auto context = s.cluster().queue().dry_run_context(*last.eval, *state);
+    EXPECT_EQ(context.reservations_size() + 1U, waiting);
+    context.set_wants_forecast(true);
+
+    static int runs;
+    runs = 0;
+    const auto count_failure = [](detail::Work& work) {
+        detail::schedule_generic(work);
+        runs += work.out.plan.placements().empty();
+    };
+    const Scheduler counting[] = {{"batch", false, count_failure}};
+    ScheduleInput input{state, last.eval, last.forecast->made_at()};
+    input.schedulers = counting;
+    input.queue = &context;
+    EXPECT_EQ(schedule(input).forecast.value().outcome(), model::Forecast::FITS);
+    return runs;
+}
+
+TEST(Backfill, AForecastDoesNotRunTheSchedulerForTimesThatAreFullyReserved) {
+    // The one failure finds that the job does not fit now.
+    for (const int64_t gpus : {1, 2, 8})
+        for (const size_t waiting : {8U, 24U})
+            EXPECT_EQ(failed_runs_in_forecast(waiting, gpus), 1) << gpus << " GPUs, " << waiting << " jobs";
+}
+
 // Returns the hour at which a gang starts, while one small job ends and another arrives every hour.
 int gang_start_among_small_jobs(const std::string& order, int64_t limit_hours) {
     QueueScenario s(4, order);

@@ -25,6 +25,7 @@ drover_server_module(LIBS re2
     locality.cpp
     multiregion.cpp
     node_cache.cpp
+    node_outlook.cpp
     node_ranking.cpp
     place.cpp
     place_devices.cpp

@@ -2,12 +2,14 @@
 #include "server-lite/scheduler/forecast.h"
 
 #include <algorithm>
+#include <numeric>
 
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/amounts.h"
 #include "server-lite/scheduler/forecast_quota.h"
 #include "server-lite/scheduler/node_cache.h"
+#include "server-lite/scheduler/node_outlook.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/scheduler/reservation.h"
 
@@ -70,11 +72,15 @@ class Forecaster {
     using Ending = AllocEnding;
     struct Candidate {
         const model::Node* node;
+        const Hardware* hardware;
         const NodeUsage* usage;
-        bool previous;                     // the job's current reservation includes it
-        std::vector<Ending> endings = {};  // earliest first
-        int64_t usable_at = kNeverEnds;    // a lower bound
+        bool previous;                                   // the job's current reservation includes it
+        std::vector<Ending> endings = {};                // earliest first
+        int64_t usable_at = kNeverEnds;                  // a lower bound
+        bool full_now = false;                           // even without reservations
+        std::unique_ptr<NodeOutlook> outlook = nullptr;  // built on first use
     };
+    using NodeIds = std::set<std::string_view>;
 
     // Returns true, and settles the outcome, if the job is larger than its whole quota.
     bool exceeds_quota(const model::Evaluation& eval) {
@@ -109,15 +115,14 @@ class Forecaster {
     }
 
     void find_candidates() {
-        const auto cache = node_cache_of(state_);
-        std::vector<bool> feasible(cache->entries.size());
+        std::vector<bool> feasible(cache_->entries.size());
         for (const auto* group : groups_) {
             GroupFeasibility feasibility(job_, *group, &state_);
             const bool by_kind = feasibility.same_for_a_kind();
-            std::vector<std::optional<bool>> kinds(cache->kinds.size());
+            std::vector<std::optional<bool>> kinds(cache_->kinds.size());
             for (size_t i = 0; i < feasible.size(); ++i) {
-                const auto& node = *cache->entries[i].node;
-                auto& known = kinds[cache->entries[i].kind];
+                const auto& node = *cache_->entries[i].node;
+                auto& known = kinds[cache_->entries[i].kind];
                 if (!known || !by_kind)
                     known = in_pool(job_, node) && node_ready(node) && in_datacenters(job_, node) &&
                             feasibility.reason(node).empty();
@@ -127,14 +132,18 @@ class Forecaster {
         std::set<std::string_view> previous;
         for (const auto& placed : queue_.previous().placements()) previous.insert(placed.node_id());
         for (size_t i = 0; i < feasible.size(); ++i)
-            if (const auto& entry = cache->entries[i];
+            if (const auto& entry = cache_->entries[i];
                 feasible[i] && entry.available.exhausted_by(need_.plain).empty())
-                nodes_.push_back({entry.node.get(), &state_.usage_of(entry.id), previous.contains(entry.id)});
+                nodes_.push_back({entry.node.get(), entry.hardware.get(), &state_.usage_of(entry.id),
+                                  previous.contains(entry.id)});
+        for (auto& candidate : nodes_) candidate.full_now = is_full_now(candidate);
         std::ranges::stable_sort(
             nodes_, {}, [](const Candidate& one) { return std::pair(!one.previous, one.usage->allocs); });
         for (const auto& reservation : queue_.reservations())
             for (const auto& placed : reservation.placements())
                 reserved_[placed.node_id()].emplace_back(&reservation, &placed);
+        for (const auto& record : state_.job_allocs(job_.namespace_(), job_.id()))
+            if (holds_resources(*record)) own_nodes_.insert(record->brief.node_id);
     }
 
     // Returns true for a running member of a gang that waits. It must stay.
@@ -165,6 +174,7 @@ class Forecaster {
                 candidate.endings.push_back(ending_of(record));
         });
         std::ranges::sort(candidate.endings, {}, [](const Ending& one) { return one.end.time; });
+        candidate.outlook.reset();
     }
 
     // Returns the end of the last reservation that leaves too little of the node.
@@ -205,23 +215,66 @@ class Forecaster {
         return *last;
     }
 
+    bool is_full_now(const Candidate& candidate) const {
+        auto free = Amounts::free_on(*candidate.node, *candidate.usage);
+        const auto parts = candidate.hardware->free_parts(*candidate.usage);
+        free.device_parts = std::accumulate(parts.begin(), parts.end(), int64_t{0});
+        return !free.covers(need_);
+    }
+
+    const NodeOutlook& outlook_of(Candidate& candidate) {
+        if (!candidate.outlook)
+            candidate.outlook =
+                std::make_unique<NodeOutlook>(*candidate.node, *candidate.hardware, *candidate.usage,
+                                              candidate.endings, reserved_[candidate.node->id()]);
+        return *candidate.outlook;
+    }
+
+    // Returns the nodes whose allocations and reservations affect a start at `time`, or nothing if that start
+    // is impossible. The other nodes are full both now and then.
+    std::optional<NodeIds> relevant_nodes(int64_t time) {
+        // With a quota, the first member that finds a node tells whether the quota is the obstacle.
+        const auto wanted = static_cast<int64_t>(out_.quota().empty() ? wanted_ : 1);
+        int64_t found = own_nodes_.empty() ? 0 : wanted;  // the plan may stop the job's own allocations
+        NodeIds relevant = own_nodes_;
+        for (auto& candidate : nodes_) {
+            if (candidate.usable_at > time && candidate.full_now) continue;
+            const auto& outlook = outlook_of(candidate);
+            const int64_t most = std::max<int64_t>(1, wanted - found);
+            int64_t count = 0;
+            while (count < most && outlook.might_fit(need_, count + 1, {time, out_.time_limit()})) ++count;
+            found += count;
+            if (count > 0 || !candidate.full_now) relevant.insert(candidate.node->id());
+        }
+        return found < wanted ? std::nullopt : std::optional(std::move(relevant));
+    }
+
     // Runs the scheduler as if everything that is expected to end by `time` had ended, except for other
-    // quotas' allocations that were placed up to `kept_until`.
-    Decision schedule_at(int64_t time, int64_t kept_until = 0) const {
+    // quotas' allocations that were placed up to `kept_until`. `only` limits that to some nodes.
+    Decision schedule_at(int64_t time, int64_t kept_until = 0,
+                         const std::optional<NodeIds>& only = {}) const {
+        const auto is_left_out = [&](std::string_view node_id) { return only && !only->contains(node_id); };
+        auto reservations = reservations_at(queue_, time);
+        std::erase_if(reservations, [&](const model::Forecast* one) {
+            return only && (out_.quota().empty() || one->quota() != out_.quota()) &&
+                   std::ranges::all_of(one->placements(), is_left_out, &model::Allocation::node_id);
+        });
         ScheduleInput input = input_;
         input.queue = nullptr;
         input.contended = false;
         input.placements_max = 1;  // a gang is still placed whole
         input.prepare = [&](Placer& placer) {
             for (const auto& candidate : nodes_) {
-                if (std::min(candidate.usable_at, quota_.within_guarantee_at) > time) continue;
+                if (std::min(candidate.usable_at, quota_.within_guarantee_at) > time ||
+                    is_left_out(candidate.node->id()))
+                    continue;
                 for (const auto& [end, record] : candidate.endings)
                     if (end.time <= time && (record->brief.create_time > kept_until || end.time <= now_ ||
                                              quota_name_of(state_, record->brief.ns) == out_.quota()))
                         placer.vacate(*record);
             }
             placer.vacate_quota(quota_.endings, time);
-            placer.respect(reservations_at(queue_, time), time);
+            placer.respect(reservations, time);
         };
         return schedule(input);
     }
@@ -254,7 +307,16 @@ class Forecaster {
     }
 
     bool try_start(int64_t time) {
-        const auto decision = schedule_at(time);
+        std::optional<NodeIds> relevant;
+        // Preemption can free capacity on any node.
+        if (!headroom_.has_guarantee() && !may_preempt(state_.config(), job_.type())) {
+            relevant = relevant_nodes(time);
+            if (!relevant) {
+                quota_decides_ = false;
+                return false;
+            }
+        }
+        const auto decision = schedule_at(time, 0, relevant);
         if (decision.plan.placements().empty()) {
             quota_decides_ = waits_for_quota_alone(decision.eval);
             return out_.placements().empty() && exceeds_quota(decision.eval);
@@ -362,6 +424,7 @@ class Forecaster {
     const model::QueueContext& queue_;
     const model::Job& job_;
     const int64_t now_;
+    const std::shared_ptr<const NodeCache> cache_ = node_cache_of(state_);
     const Victims victims_{state_};
     const Guarantees guarantees_{state_, job_};
     const QuotaHeadroom headroom_{state_, job_};
@@ -376,9 +439,8 @@ class Forecaster {
     size_t wanted_ = SIZE_MAX;                     // the fewest allocations that can start
     std::vector<Candidate> nodes_;                 // the current reservation's first, then the emptiest
     size_t nodes_read_ = 0;
-    // Earlier jobs' reservations, by node ID.
-    std::map<std::string_view, std::vector<std::pair<const model::Forecast*, const model::Allocation*>>>
-        reserved_;
+    std::map<std::string_view, ReservedPlacements> reserved_;  // by earlier jobs, by node ID
+    NodeIds own_nodes_;                                        // where the job has allocations
     model::Forecast out_;
 };
 

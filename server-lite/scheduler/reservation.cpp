@@ -119,19 +119,26 @@ bool conflicts_in_quota(const model::Forecast& reservation, RunWindow window) {
 
 void add_reserved_usage(NodeUsage& usage, const State& state, const model::Node& node,
                         const Reservations& reservations, const std::set<std::string>& vacated) {
-    const NodeUsage current = usage;
+    NodeUsage peak = usage;
     auto running = state.node_allocs(node.id());
     std::erase_if(running, [&](const AllocPtr& record) {
         return !holds_resources(*record) || vacated.contains(record->alloc->id());
     });
-    for (const auto* reservation : reservations) {
-        NodeUsage peak = current;
-        for (const auto& record : running)
-            if (ends_before(*record, *reservation)) subtract_usage(peak, *record->alloc);
-        for (const auto* other : reservations) {
-            if (!runs_at(*other, reservation->start())) continue;
-            for (const auto& placed : other->placements())
-                if (placed.node_id() == node.id()) add_usage(peak, placed);
+    // In order of time, each allocation enters and leaves `peak` about once.
+    auto by_start = reservations;
+    std::ranges::sort(by_start, {}, &model::Forecast::start);
+    std::vector<bool> ended(running.size()), started(by_start.size());
+    for (const auto* reservation : by_start) {
+        for (size_t i = 0; i < running.size(); ++i) {
+            if (ended[i] == ends_before(*running[i], *reservation)) continue;
+            ended[i] = !ended[i];
+            (ended[i] ? subtract_usage : add_usage)(peak, *running[i]->alloc);
+        }
+        for (size_t i = 0; i < by_start.size(); ++i) {
+            if (started[i] == runs_at(*by_start[i], reservation->start())) continue;
+            started[i] = !started[i];
+            for (const auto& placed : by_start[i]->placements())
+                if (placed.node_id() == node.id()) (started[i] ? add_usage : subtract_usage)(peak, placed);
         }
         raise_usage(usage, peak, node);
     }
