@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tests how reservations interact with quota limits, guarantees and raised time limits.
+// Tests how reservations interact with quota limits, guarantees, raised time limits and job updates.
+#include "model/status.h"
 #include "server-lite/scheduler/limit_raise.h"
+#include "server-lite/state/pending_eval.h"
 #include "simulator/replay/queue_fixture.h"
 
 namespace drover::server::replay {
@@ -170,6 +172,102 @@ TEST(LimitRaise, ReservedQuotaCountsToo) {
     EXPECT_FALSE(raise_delays_reservation(s, s.job("backfilled", 1, 4)));
     EXPECT_TRUE(raise_delays_reservation(s, s.job("backfilled", 1, 5)));
     EXPECT_FALSE(raise_delays_reservation(s, s.job("other", 1, 5, "b")));
+}
+
+// Returns a version of the job that replaces its allocations.
+model::Job with_new_task(model::Job job) {
+    job.mutable_task_groups(0)->mutable_tasks(0)->set_name("new");
+    return job;
+}
+
+// Backfills `job`, which has a limit of 3 hours, on the node that "gang" reserves from hour 4.
+void backfill_before_gang(QueueScenario& s, const model::Job& job) {
+    s.submit("running", 4, 4);
+    s.submit("gang", 4 + 4 * job.task_groups(0).count(), 1);
+    EXPECT_EQ(s.submit(job), job.id());
+}
+
+TEST(Replacement, AnUpdateDoesNotRestartTheTimeLimitOnReservedNodes) {
+    for (const int64_t gpus : {1, 4, 8}) {
+        SCOPED_TRACE(gpus);
+        QueueScenario s(gpus == 8 ? 3 : 2);
+        const auto job = s.job("backfilled", gpus, 3);
+        backfill_before_gang(s, job);
+        s.at_hour(2);
+        EXPECT_EQ(s.submit(with_new_task(job)), "");
+        EXPECT_TRUE(s.cluster().is_running({"a", "backfilled"}));
+        s.at_hour(3);
+        EXPECT_EQ(s.expected_wait("gang"), 4 * kHour);
+    }
+}
+
+TEST(Replacement, ARenamedGroupDoesNotInheritReservedNodes) {
+    QueueScenario s(2);
+    auto job = s.job("backfilled", 4, 3);
+    backfill_before_gang(s, job);
+    s.at_hour(2);
+    job.mutable_task_groups(0)->set_name("renamed");
+    EXPECT_EQ(s.submit(job), "");
+}
+
+TEST(Replacement, AnUpdateThatDelaysNoReservationStartsAtOnce) {
+    QueueScenario s(2);
+    const auto job = s.job("backfilled", 4, 3);
+    backfill_before_gang(s, job);
+    s.at_hour(1);
+    EXPECT_EQ(s.submit(with_new_task(job)), "backfilled") << "it still ends in time";
+
+    QueueScenario beside(1);
+    beside.submit("long", 1, 100);
+    beside.submit("running", 3, 4);
+    beside.submit("large", 3, 1);
+    beside.at_hour(2);
+    EXPECT_EQ(beside.submit(with_new_task(beside.job("long", 1, 100))), "long") << "its GPU is not reserved";
+}
+
+TEST(Replacement, AnUpdateInPlaceKeepsTheAllocationOnAReservedNode) {
+    QueueScenario s(2);
+    auto job = s.job("backfilled", 4, 3);
+    backfill_before_gang(s, job);
+    s.at_hour(2);
+    job.set_priority(49);
+    EXPECT_EQ(s.submit(job), "");
+    const auto allocs = s.cluster().state()->job_allocs("a", "backfilled");
+    ASSERT_EQ(allocs.size(), 1U);
+    EXPECT_EQ(allocs[0]->job->priority(), 49);
+}
+
+TEST(Replacement, AnUpdateDoesNotRestartTheTimeLimitInReservedQuota) {
+    for (const int64_t hour : {1, 2}) {
+        QueueScenario s(3, "", {}, {team_gpu_quota("a", 0, 4)});
+        s.submit("running", 3, 4);
+        s.submit("large", 4, 1);
+        const auto job = s.job("backfilled", 1, 3);
+        EXPECT_EQ(s.submit(job), "backfilled");
+        s.at_hour(hour);
+        EXPECT_EQ(s.submit(with_new_task(job)), hour == 1 ? "backfilled" : "");
+    }
+}
+
+// Marks the job's first allocation as `alloc stop` does. Returns the jobs that start.
+std::string stop_first_alloc(QueueScenario& s, const std::string& job_id, int64_t hour) {
+    s.at_hour(hour);
+    const auto state = s.cluster().state();
+    cmd::Command command;
+    auto& change = *command.mutable_alloc_transition();
+    (*change.mutable_transitions())[std::string(state->job_allocs("a", job_id).at(0)->brief.id)].set_migrate(
+        true);
+    *change.add_evals() = pending_eval(*state->job("a", job_id), model::kTriggerAllocStop, "alloc-stop");
+    EXPECT_TRUE(s.cluster().apply(command));
+    return s.at_hour(hour);
+}
+
+TEST(Replacement, AStoppedAllocationReturnsToReservedNodesOnlyIfItKeepsItsDeadline) {
+    for (const int64_t gpus : {4, 8}) {
+        QueueScenario s(gpus == 8 ? 3 : 2);
+        backfill_before_gang(s, s.job("backfilled", gpus, 3));
+        EXPECT_EQ(stop_first_alloc(s, "backfilled", 2), gpus == 8 ? "backfilled" : "");
+    }
 }
 
 TEST(QueueReport, ListsGpusSubmittersAndHolds) {

@@ -232,7 +232,7 @@ class Placer {
     std::set<std::string> vacated_;  // allocation IDs
     RunWindow window_;
     Reservations reservations_;
-    // With a guarantee: the real usage of the columns whose `usage` includes reservations.
+    // The real usage of the columns whose `usage` includes reservations, if withhold() may be undone.
     std::map<size_t, NodeUsage> real_usage_;
     bool overriding_ = false;        // reservations are not withheld, until the plan exceeds the guarantee
     std::set<std::string> stopped_;  // by the plan; only if there are reservations

@@ -5,6 +5,13 @@
 #include "server-lite/scheduler/place_inside.h"
 
 namespace drover::server {
+namespace {
+
+bool is_alloc_of(const model::Job& job, const AllocRecord& record) {
+    return record.brief.job_id == job.id() && record.brief.ns == job.namespace_();
+}
+
+}  // namespace
 
 void Placer::count_use(GroupView& v, const model::Node& node, const std::string& group, int by) {
     const bool same_group = group == v.group->name();
@@ -51,14 +58,20 @@ void Placer::stopped(const AllocRecord& record) {
     if (!reservations_.empty()) stopped_.insert(record.alloc->id());
     quota_.release(record);
     guarantees_.count(record, -1);
-    if (holds_resources(record)) change(*record.alloc, -1);
+    if (!holds_resources(record)) return;
+    change(*record.alloc, -1);
+    if (auto* column = is_alloc_of(job_, record) ? column_of(record.brief.node_id) : nullptr)
+        column->own_stops_changed = true;
 }
 
 void Placer::restored(const AllocRecord& record) {
     stopped_.erase(record.alloc->id());
     quota_.restore(record);
     guarantees_.count(record, 1);
-    if (holds_resources(record)) change(*record.alloc, 1);
+    if (!holds_resources(record)) return;
+    change(*record.alloc, 1);
+    if (auto* column = is_alloc_of(job_, record) ? column_of(record.brief.node_id) : nullptr)
+        column->own_stops_changed = true;
 }
 
 void Placer::placed(const model::Allocation& alloc) {

@@ -26,9 +26,10 @@ void Placer::respect(const Reservations& reservations, int64_t start) {
     withhold();
 }
 
+// Adds the reservations to the nodes that lack them, or on which the job's own allocations have since
+// stopped.
 void Placer::withhold() {
-    overriding_ = false;
-    ranking_ = nullptr;
+    if (std::exchange(overriding_, false)) ranking_ = nullptr;
     auto gone = vacated_;
     gone.insert(stopped_.begin(), stopped_.end());
     std::map<std::string_view, Reservations> by_node;
@@ -42,7 +43,14 @@ void Placer::withhold() {
     for (const auto& [node_id, on_node] : by_node) {
         auto* column = column_of(node_id);
         if (!column) continue;
-        if (has_guarantee()) real_usage_[index_of(*column)] = *column->usage;
+        const size_t at = index_of(*column);
+        const bool outdated = std::exchange(column->own_stops_changed, false);
+        if (column->reserved() && !outdated) continue;
+        if (column->reserved())
+            column->change_usage() = real_usage_.at(at);
+        else if (has_guarantee() || !existing_.empty())
+            real_usage_[at] = *column->usage;
+        if (ranking_ && at < nodes_.size()) ranking_->stale.push_back(at);
         add_reserved_usage(column->change_usage(), state_, *column->node, on_node, gone);
         for (const auto* one : on_node) column->reserved_from = std::max(column->reserved_from, one->start());
     }

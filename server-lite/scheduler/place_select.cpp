@@ -1,12 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Placer: selects the best node with capacity, or else the one where preemption costs the least.
+#include "model/job_compare.h"
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
 namespace {
 constexpr double kScoreTolerance = 0.05;  // scores that differ by less count as a tie
+
+// Returns true if the request replaces a member of a gang whose time limit keeps running.
+bool keeps_gang_deadline(const model::Job& job, const PlaceRequest& request) {
+    const auto* old = request.replaces;
+    return old && !request.group->gang().empty() && holds_resources(*old) && !old->brief.server_terminal &&
+           model::group_update(*old->job, job, request.group->name()) != model::GroupUpdate::Destructive;
 }
+
+}  // namespace
 
 std::optional<PlaceOption> Placer::select_node(const PlaceRequest& request, model::AllocationMetric& metric) {
     view(*request.group).volumes.set_name(request.name);
@@ -18,6 +27,9 @@ std::optional<PlaceOption> Placer::select_node(const PlaceRequest& request, mode
 }
 
 std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::AllocationMetric& metric) {
+    // What the job's stopped allocations free may be reserved, and a new allocation has a new time limit.
+    const auto outdated = [&](const auto& real) { return columns_[real.first].own_stops_changed; };
+    if (std::ranges::any_of(real_usage_, outdated) && !keeps_gang_deadline(job_, request)) withhold();
     auto option = select_node(request, metric);
     // Guaranteed work takes reserved capacity last, so that a job that fits beside it can still start.
     if (!option && override_reservations(request)) option = select_node(request, metric);

@@ -8,6 +8,15 @@ namespace drover::server {
 namespace {
 constexpr std::string_view kExceedsWholeQuota = "; it cannot fit until the quota is raised";
 constexpr std::string_view kQuotaIsReserved = "but reserved for a job ahead in the queue";
+
+// Returns true if the job may replace this allocation of its own with one that has a new time limit.
+bool may_restart_time_limit(const model::Job& job, const AllocRecord& record) {
+    if (record.brief.job_id != job.id() || record.brief.ns != job.namespace_()) return false;
+    if (record.job->job_modify_index() != job.job_modify_index()) return true;
+    const auto* group = model::find_group(job, record.alloc.task_group());
+    return group && group->gang().empty() && record.alloc->desired_transition().migrate();
+}
+
 }  // namespace
 
 QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_(&state), job_(&job) {
@@ -101,7 +110,8 @@ void QuotaHeadroom::respect(const Reservations& reservations, RunWindow window) 
     if (own.empty()) return;
     std::vector<QuotaUse> ended(own.size());
     for (const auto& record : allocs_of_quota(*state_, name_)) {
-        if (vacated_.contains(record.get())) continue;
+        // A replacement takes over its predecessor's quota, which must not also count for the reservations.
+        if (vacated_.contains(record.get()) || may_restart_time_limit(*job_, *record)) continue;
         const QuotaUse use(record->alloc->allocated_resources());
         for (size_t at = 0; at < own.size(); ++at)
             if (ends_before(*record, *own[at].first)) ended[at].add(use);
