@@ -237,6 +237,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     if (follows) {
         for (const auto& other : before) waiters_.emplace(other, id);
         entry.waits_for = std::move(before);
+        entry.runner->set_handover_wait(HandoverWait::Predecessor);
         // One that it preempts is not named: it may be of a namespace that the reader of this event cannot
         // see.
         auto text = replaced.empty()
@@ -253,6 +254,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
 }
 
 void AllocRegistry::begin(const std::shared_ptr<AllocRunner>& runner, AllocRunner::Orphans orphans) {
+    runner->set_handover_wait(HandoverWait::None);
     run_on(runner->strand(), [runner, orphans = std::move(orphans)]() mutable {
         runner->server_contact();
         runner->begin_new(std::move(orphans));

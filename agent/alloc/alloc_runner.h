@@ -102,6 +102,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     int64_t terminal_at_ns() const { return machine_.record().terminal_at_ns(); }
     bool over() const { return over_; }  // any thread: terminal, and the tasks' output is in the files
     bool keeps_disk() const { return keeps_disk_; }  // any thread: a replacement may need its disk
+    HandoverWait handover_wait() const { return handover_wait_; }  // any thread
     const TaskRunner* find(const std::string& task) const;
 
     // For its hooks.
@@ -109,6 +110,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void use_network(const AllocNetwork& network) override;
     void report_wait(
         const std::string& why) override;  // also before it begins; nothing once a task has begun
+    void set_handover_wait(HandoverWait wait) override { handover_wait_ = wait; }
     void emit_event(const model::TaskEvent& event) override;
     bool is_recovering() const override { return earlier_services_ != nullptr; }
     bool has_run() const override { return machine_.has_run(); }
@@ -178,6 +180,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     std::atomic<uint64_t> disk_bytes_ = 0;
     int64_t disk_measured_at_ns_ = 0, disk_measuring_ns_ = 0;  // monotonic time, and how long it took
     std::vector<std::function<void(const DiskUse&)>> disk_waiters_;
+    std::atomic<HandoverWait> handover_wait_ = HandoverWait::None;
     std::atomic<bool> over_ = false;
     std::atomic<bool> stopped_for_shutdown_ = false;
     bool shutting_down_ = false;

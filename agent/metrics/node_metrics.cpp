@@ -114,6 +114,15 @@ void write_task_usage(const model::ResourceUsage& usage, const MetricLabels& lab
     add(memory, "Kernel Max Usage", "client.allocs.memory.kernel_max_usage", memory.kernel_max_usage());
 }
 
+void write_handover_waits(const AllocRegistry& registry, const MetricLabels& labels,
+                          cluster::MetricsResponse& out) {
+    const auto runners = registry.all();
+    add_gauge(out, "client.allocations.blocked", labels,
+              std::ranges::count(runners, HandoverWait::Predecessor, &AllocRunner::handover_wait));
+    add_gauge(out, "client.allocations.migrating", labels,
+              std::ranges::count(runners, HandoverWait::Disk, &AllocRunner::handover_wait));
+}
+
 }  // namespace
 
 NodeMetrics::NodeMetrics(Sources sources, const agentconfig::Telemetry& config, const model::Node& node,
@@ -146,6 +155,7 @@ void NodeMetrics::write(const ports::MetricsScope& scope, cluster::MetricsRespon
     if (scope.node) {
         if (host_) write_host(out);
         write_plugins(out);
+        write_handover_waits(sources_.registry, labels_, out);
         add_gauge(out, "client.logs.collector_up", labels_, streams.has_value());
         if (streams) write_logs(*streams, out);
     }

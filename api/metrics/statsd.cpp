@@ -2,6 +2,7 @@
 #include "api/metrics/statsd.h"
 
 #include <cmath>
+#include <set>
 
 namespace drover::api {
 namespace {
@@ -41,6 +42,11 @@ std::string statsd_number(double value) {
     return text;
 }
 
+// The server reports an evaluation's timers twice: in total, and by job.
+bool is_job_timer(const Metric& counter) {
+    return counter.has_distribution() && counter.labels().count("triggered_by") != 0;
+}
+
 }  // namespace
 
 StatsdEncoder::StatsdEncoder(Dialect dialect, const std::vector<std::string>& tags) : dialect_(dialect) {
@@ -72,6 +78,9 @@ std::string StatsdEncoder::encode(const cluster::MetricsResponse& metrics) {
         if (gauge.value() < 0 && dialect_ == Dialect::Plain) series.append(lines, 0, "g");
         series.append(lines, gauge.value(), "g");
     }
+    std::set<std::string_view> split_by_job;
+    for (const auto& counter : metrics.counters())
+        if (is_job_timer(counter)) split_by_job.insert(counter.name());
     auto previous = std::exchange(counts_, {});
     for (const auto& counter : metrics.counters()) {
         const auto family = counter_family(counter);
@@ -84,6 +93,9 @@ std::string StatsdEncoder::encode(const cluster::MetricsResponse& metrics) {
         const double added =
             counter.value() < before ? counter.value() : counter.value() - before;  // after a reset
         if (added == 0) continue;
+        // Plain statsd gets the total, because labels would become part of the name.
+        if (split_by_job.contains(counter.name()) && is_job_timer(counter) != (dialect_ == Dialect::Tagged))
+            continue;
         const auto series = series_of(family, counter);
         if (!counter.has_distribution()) {
             series.append(lines, added, "c");

@@ -11,11 +11,11 @@ namespace {
 // Records how long an evaluation took to process. Its time in the queue is recorded only if it was pending,
 // because a blocked evaluation waited for capacity rather than for a worker.
 void measure_delivery(ServerMetrics& metrics, const model::Evaluation& eval, Now taken, Now done) {
-    metrics.observe(ServerMetrics::Timer::BrokerProcess, done.mono - taken.mono);
+    metrics.observe(ServerMetrics::Timer::BrokerProcess, done.mono - taken.mono, eval);
     if (eval.status() != model::kEvalStatusPending) return;
     const int64_t due = std::max(eval.modify_time(), eval.wait_until());
-    metrics.observe(ServerMetrics::Timer::BrokerWait, taken.unix - due);
-    metrics.observe(ServerMetrics::Timer::BrokerResponse, done.unix - due);
+    metrics.observe(ServerMetrics::Timer::BrokerWait, taken.unix - due, eval);
+    metrics.observe(ServerMetrics::Timer::BrokerResponse, done.unix - due, eval);
 }
 
 }  // namespace

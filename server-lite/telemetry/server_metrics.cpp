@@ -7,12 +7,15 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "ports/metrics.h"
+#include "proto/model/evaluation.pb.h"
 #include "server-lite/runtime/runtime.h"
 
 namespace drover::server {
 namespace {
 
 constexpr size_t kTimerSamplesMax = 1024;
+constexpr size_t kJobTimerSamplesMax = 64;
+constexpr size_t kJobTimersMax = 3000;  // three for each job and trigger
 
 // Metric names, in the order of the corresponding enum values in ServerMetrics.
 constexpr std::array kTimerNames = {"nomad.broker.wait_time",
@@ -34,6 +37,11 @@ static_assert(kTimerNames.size() == static_cast<size_t>(ServerMetrics::Timer::En
 static_assert(kLatencyNames.size() == static_cast<size_t>(ServerMetrics::Latency::End));
 static_assert(kCountNames.size() == static_cast<size_t>(ServerMetrics::Count::End));
 
+// Dispatched and periodic jobs count towards their parent, because each has a new ID.
+std::string timer_job_label(const std::string& job_id) {
+    return job_id.substr(0, std::min(job_id.find("/dispatch-"), job_id.find("/periodic-")));
+}
+
 }  // namespace
 
 ServerMetrics::Timer ServerMetrics::scheduling(std::string_view job_type) {
@@ -42,31 +50,49 @@ ServerMetrics::Timer ServerMetrics::scheduling(std::string_view job_type) {
     return job_type == model::kJobTypeSysBatch ? Timer::ScheduleSysBatch : Timer::ScheduleService;
 }
 
-void ServerMetrics::Summary::add(Sample sample) {
+void ServerMetrics::Summary::add(Sample sample, size_t samples_max) {
     min = count == 0 ? sample.value : std::min(min, sample.value);
     max = std::max(max, sample.value);
     sum += sample.value;
     sum_of_squares += sample.value * sample.value;
-    if (newest.size() < kTimerSamplesMax) newest.emplace_back();
-    newest[count++ % kTimerSamplesMax] = sample;
+    if (newest.size() < samples_max) newest.emplace_back();
+    newest[count++ % samples_max] = sample;
 }
 
-void ServerMetrics::Summary::write(const std::string& name, cluster::MetricsResponse& out) const {
-    ports::add_counter(out, name + ".sum", {}, sum);
-    ports::add_counter(out, name + ".count", {}, count);
+void ServerMetrics::Summary::write(const std::string& name, const Labels& labels,
+                                   cluster::MetricsResponse& out) const {
+    ports::add_counter(out, name + ".sum", labels, sum);
+    ports::add_counter(out, name + ".count", labels, count);
     auto& distribution = *out.mutable_counters()->rbegin()->mutable_distribution();
     distribution.set_min(min);
     distribution.set_max(max);
     distribution.set_sum(sum);
     distribution.set_sum_of_squares(sum_of_squares);
     for (uint64_t i = count - newest.size(); i < count; ++i)
-        distribution.add_recent(newest[i % kTimerSamplesMax].value);
+        distribution.add_recent(newest[i % newest.size()].value);
 }
 
 void ServerMetrics::observe(Timer timer, int64_t ns) {
     const Sample sample{runtime_.mono_now(), static_cast<double>(std::max<int64_t>(ns, 0)) / kMillisecond};
     const std::lock_guard lock(mutex_);
-    summaries_[static_cast<size_t>(timer)].add(sample);
+    summaries_[static_cast<size_t>(timer)].add(sample, kTimerSamplesMax);
+}
+
+void ServerMetrics::observe(Timer timer, int64_t ns, const model::Evaluation& eval) {
+    const Sample sample{runtime_.mono_now(), static_cast<double>(std::max<int64_t>(ns, 0)) / kMillisecond};
+    std::pair key(timer, Labels{{"eval_type", eval.type()},
+                                {"job", timer_job_label(eval.job_id())},
+                                {"namespace", eval.namespace_()},
+                                {"triggered_by", eval.triggered_by()}});
+    const std::lock_guard lock(mutex_);
+    summaries_[static_cast<size_t>(timer)].add(sample, kTimerSamplesMax);
+    if (job_timers_.size() >= kJobTimersMax && !job_timers_.contains(key)) {
+        key.second.erase("job");
+        key.second.erase("namespace");
+    }
+    JobTimer& job_timer = job_timers_[std::move(key)];
+    job_timer.summary.add(sample, kJobTimerSamplesMax);
+    job_timer.written = false;
 }
 
 void ServerMetrics::since(Timer timer, int64_t mono) {
@@ -79,7 +105,7 @@ void ServerMetrics::observe(Latency latency, int64_t ns) {
     const std::lock_guard lock(mutex_);
     auto& histogram = histograms_[static_cast<size_t>(latency)];
     ++histogram.within[static_cast<size_t>(bucket)];
-    histogram.summary.add({0, seconds});
+    histogram.summary.add({0, seconds}, kTimerSamplesMax);
 }
 
 void ServerMetrics::write(cluster::MetricsResponse& out) const {
@@ -93,12 +119,21 @@ void ServerMetrics::write(cluster::MetricsResponse& out) const {
     ports::add_counter(out, "raft.apply", {}, summaries_[static_cast<size_t>(Timer::Commit)].count);
 }
 
+void ServerMetrics::write_job_timers(cluster::MetricsResponse& out) {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(job_timers_, [](const auto& entry) { return entry.second.written; });
+    for (auto& [key, job_timer] : job_timers_) {
+        job_timer.summary.write(kTimerNames[static_cast<size_t>(key.first)], key.second, out);
+        job_timer.written = true;
+    }
+}
+
 void ServerMetrics::write_summary(size_t index, cluster::MetricsResponse& out) const {
     std::unique_lock lock(mutex_);
     auto summary = summaries_[index];
     lock.unlock();
     const std::string name = kTimerNames[index];
-    summary.write(name, out);
+    summary.write(name, {}, out);
     const int64_t oldest = runtime_.mono_now() - kMinute;
     auto& samples = summary.newest;
     std::erase_if(samples, [oldest](const Sample& sample) { return sample.at < oldest; });
@@ -122,7 +157,7 @@ void ServerMetrics::write_histogram(size_t index, cluster::MetricsResponse& out)
         const auto bound = i < kBoundsSeconds.size() ? fmt::format("{}", kBoundsSeconds[i]) : "+Inf";
         ports::add_counter(out, name + ".bucket", {{"le", bound}}, total);
     }
-    histogram.summary.write(name, out);
+    histogram.summary.write(name, {}, out);
 }
 
 }  // namespace drover::server

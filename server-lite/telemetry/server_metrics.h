@@ -5,13 +5,19 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace drover::cluster {
 class MetricsResponse;
+}
+
+namespace drover::model {
+class Evaluation;
 }
 
 namespace drover::server {
@@ -44,6 +50,7 @@ class ServerMetrics {
     static Timer scheduling(std::string_view job_type);
 
     void observe(Timer timer, int64_t ns);
+    void observe(Timer timer, int64_t ns, const model::Evaluation& eval);  // also records it for the job
     void since(Timer timer, int64_t mono);
     void observe(Latency latency, int64_t ns);
     void add(Count count, uint64_t more = 1) { counts_[static_cast<size_t>(count)] += more; }
@@ -51,8 +58,12 @@ class ServerMetrics {
     int64_t last_backup() const { return last_backup_; }
 
     void write(cluster::MetricsResponse& out) const;
+    // Writes the evaluations' timers with the labels of their jobs, and forgets those that are unchanged
+    // since the previous call. It therefore serves one reader, the agent's exporter.
+    void write_job_timers(cluster::MetricsResponse& out);
 
  private:
+    using Labels = std::map<std::string, std::string>;
     static constexpr std::array kBoundsSeconds = {0.005, 0.01, 0.025, 0.05, 0.1,  0.25,  0.5,   1.0,
                                                   2.5,   5.0,  10.0,  30.0, 60.0, 300.0, 900.0, 3600.0};
     struct Sample {
@@ -64,8 +75,12 @@ class ServerMetrics {
         double sum = 0, sum_of_squares = 0, min = 0, max = 0;
         std::vector<Sample> newest;  // ring buffer
 
-        void add(Sample sample);
-        void write(const std::string& name, cluster::MetricsResponse& out) const;
+        void add(Sample sample, size_t samples_max);
+        void write(const std::string& name, const Labels& labels, cluster::MetricsResponse& out) const;
+    };
+    struct JobTimer {
+        Summary summary;
+        bool written = false;
     };
     struct Histogram {
         // the number of samples in each bucket; not cumulative
@@ -78,6 +93,7 @@ class ServerMetrics {
     Runtime& runtime_;
     mutable std::mutex mutex_;
     std::array<Summary, static_cast<size_t>(Timer::End)> summaries_;
+    std::map<std::pair<Timer, Labels>, JobTimer> job_timers_;
     std::array<Histogram, static_cast<size_t>(Latency::End)> histograms_;
     std::array<std::atomic<uint64_t>, static_cast<size_t>(Count::End)> counts_{};
     std::atomic<int64_t> last_backup_{0};  // Unix time in ns, or 0 if no backups are scheduled

@@ -120,6 +120,34 @@ class Handover(unittest.TestCase):
         self.assert_versions(last, "0\n2\n")
         self.wait_event(last, f"Migrated the disk of allocation {first['ID'][:8]}")
 
+    def test_metrics_count_waiting_allocations_and_tasks(self) -> None:
+        source, receiver = self.nodes["a"], self.nodes["b"]
+
+        def wait_gauges(blocked: int, migrating: int, pending: int, running: int, dead: int) -> None:
+            expected = {"allocations.blocked": blocked, "allocations.migrating": migrating,
+                        "tasks.pending": pending, "tasks.running": running, "tasks.dead": dead}
+            wait_for(str(expected), lambda: expected.items() <= {
+                gauge["Name"].removeprefix("nomad.client."): gauge["Value"]
+                for gauge in receiver.get("/v1/metrics")["Gauges"]}.items())
+
+        self.submit(0, "a", EphemeralDisk=MIGRATING)
+        self.wait_journal("start 0")
+        self.submit(1, "b", EphemeralDisk=MIGRATING)
+        wait_gauges(blocked=1, migrating=0, pending=1, running=0, dead=0)
+        receiver.process.send_signal(signal.SIGSTOP)
+        self.gate.touch()
+        self.server.wait_status("db", "complete")
+        source.process.send_signal(signal.SIGSTOP)
+        receiver.process.send_signal(signal.SIGCONT)
+        wait_gauges(blocked=0, migrating=1, pending=1, running=0, dead=0)
+        source.process.send_signal(signal.SIGCONT)
+        self.wait_journal("start 0", "stop 0", "start 1")
+        self.gate.unlink()
+        self.submit(2, "b", EphemeralDisk={**MIGRATING, "SizeMB": 120})
+        wait_gauges(blocked=1, migrating=0, pending=1, running=1, dead=0)
+        self.gate.touch()
+        wait_gauges(blocked=0, migrating=0, pending=0, running=1, dead=1)
+
     def test_a_leaving_agent_stays_until_its_disk_is_fetched(self) -> None:
         self.gate.touch()
         first = self.submit(0, "a|b", EphemeralDisk=MIGRATING)

@@ -49,6 +49,24 @@ class Sinks(unittest.TestCase):
         self.assertEqual(len(datadog.matching(started)), 1)
         self.assertEqual(client.stop(), 1)
 
+    def test_dogstatsd_gets_evaluation_timers_by_job(self) -> None:
+        statsd, datadog = StatsdReceiver(self), StatsdReceiver(self)
+        sinks = f'telemetry {{ statsd_address = "{statsd.address}", datadog_address = "{datadog.address}" }}'
+        server = self.agent(CONFIG + sinks, client=False).start(ready=False)
+        server.token = wait_for("bootstrap", lambda: server.put("/v1/acl/bootstrap"))["SecretID"]
+        server.run_job(dict(job("work", [task()], kind="batch"), ParameterizedJob={}))
+        tags = "#job:work,namespace:default,eval_type:batch,triggered_by:job-register"
+        for count in 1, 2:
+            server.put("/v1/job/work/dispatch", {})
+            for stage in "wait", "process", "response":
+                timer = rf"nomad.nomad.broker.{stage}_time:[\d.]+\|ms"
+                wait_for(timer, lambda: len(datadog.matching(rf"{timer}\|{tags}")) == count)
+                statsd.expect(timer)
+        self.assertEqual(datadog.matching(r"nomad.nomad.broker.\w+_time:[^#]*"), [])
+        self.assertEqual(statsd.matching(r"nomad.nomad.broker.\w+_time\..*"), [])
+        self.assertEqual([sample["Labels"] for sample in server.get("/v1/metrics")["Samples"]
+                          if sample["Name"] == "nomad.nomad.broker.wait_time"], [{}])
+
     def test_a_stalled_syslog_blocks_neither_requests_nor_shutdown(self) -> None:
         logs = PrivateLogs(self)
         agent = self.agent('enable_syslog = true\nlog_level = "debug"', client=False, host=logs).start(ready=False)

@@ -80,6 +80,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     void await_predecessors(const model::Allocation& alloc) {
         for (const auto& predecessor : alloc.handover().predecessors()) {
             if (!predecessor.stopping()) continue;
+            control_.set_handover_wait(HandoverWait::Predecessor);
             const auto& id = predecessor.alloc_id();
             if (std::exchange(awaited_, id) != id)
                 emit_event(
@@ -97,6 +98,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
 
     // Transfers the disk on a dedicated thread, so that a large one does not block other allocations.
     void take_disk(const model::Handover& handover) {
+        control_.set_handover_wait(HandoverWait::Disk);
         for (const auto& predecessor : handover.predecessors()) {
             if (!predecessor.has_disk()) continue;
             emit_event(fmt::format("Waiting for the disk of allocation {} from {}",
@@ -138,6 +140,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     void emit_event(const std::string& text) { control_.emit_event(events::task_setup(unix_now(), text)); }
     void finish(Status status = {}) {
         watch_.reset();
+        control_.set_handover_wait(HandoverWait::None);
         if (done_) std::exchange(done_, nullptr)(std::move(status));
     }
 

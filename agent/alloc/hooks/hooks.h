@@ -12,6 +12,7 @@
 //   stop         When all tasks are dead and their hooks have stopped. Termination is reported after this,
 //                so that ports and addresses are free by then.
 #pragma once
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -38,6 +39,9 @@ struct AllocNetwork;
 // The log component name, which matches Nomad's.
 constexpr std::string_view kAllocLog = "client.alloc_runner";
 
+// What an allocation's first task is waiting for.
+enum class HandoverWait : uint8_t { None, Predecessor, Disk };
+
 // A hook's interface to its allocation. Use it only on the allocation's strand.
 class AllocControl {
  public:
@@ -50,6 +54,7 @@ class AllocControl {
     virtual void use_network(const AllocNetwork& network) = 0;
     // Reports why no task has started yet.
     virtual void report_wait(const std::string& why) = 0;
+    virtual void set_handover_wait(HandoverWait wait) = 0;       // for metrics; any thread
     virtual void emit_event(const model::TaskEvent& event) = 0;  // adds the event to every task
     // Returns whether a restarted agent is still reattaching to the tasks.
     virtual bool is_recovering() const = 0;

@@ -119,7 +119,14 @@ void node_metrics(const State& state, const std::string& id, cluster::MetricsRes
     gauge(out, "client.unallocated.memory", labels, all.memory_mb - used.memory_mb);
     gauge(out, "client.unallocated.disk", labels, all.disk_mb - used.disk_mb);
     int64_t pending = 0, running = 0, terminal = 0;
+    std::map<std::string, int64_t> tasks;  // by state
     for (const auto& record : state.node_allocs(id)) {
+        if (!record->brief.over) {
+            for (const auto& [name, task] : record->alloc->task_states()) ++tasks[task.state()];
+        } else if (record->job) {  // its task states are not parsed
+            if (const auto* group = model::find_group(*record->job, record->alloc->task_group()))
+                tasks["dead"] += group->tasks_size();
+        }
         const auto& status = record->alloc->client_status();
         if (status == model::kAllocClientPending)
             ++pending;
@@ -131,6 +138,8 @@ void node_metrics(const State& state, const std::string& id, cluster::MetricsRes
     gauge(out, "client.allocations.pending", labels, pending);
     gauge(out, "client.allocations.running", labels, running);
     gauge(out, "client.allocations.terminal", labels, terminal);
+    for (const std::string task_state : {"dead", "pending", "running"})
+        gauge(out, "client.tasks." + task_state, labels, tasks[task_state]);
 }
 
 void consensus_metrics(Replica& replica, ServerMetrics& metrics, const DutyRef<Leader>& current_leader,
@@ -189,6 +198,7 @@ cluster::MetricsResponse collect_metrics(Replica& replica, TokenResolver& resolv
     if (rights.may(kReadNodes)) node_status_metrics(*state, out);
     consensus_metrics(replica, metrics, current_leader, out);
     metrics.write(out);
+    if (is_exporter) metrics.write_job_timers(out);
     write_job_metrics(*state, rights, replica.options.config->telemetry(), out);
     auto set = [&](const char* name, size_t value) { gauge(out, name, {}, static_cast<int64_t>(value)); };
     const auto queued = queues(current_leader);
