@@ -121,7 +121,12 @@ void node_metrics(const State& state, const std::string& id, cluster::MetricsRes
     int64_t pending = 0, running = 0, terminal = 0;
     std::map<std::string, int64_t> tasks;  // by state
     for (const auto& record : state.node_allocs(id)) {
-        for (const auto& [name, task] : record->alloc->task_states()) ++tasks[task.state()];
+        if (!record->brief.over) {
+            for (const auto& [name, task] : record->alloc->task_states()) ++tasks[task.state()];
+        } else if (record->job) {  // its task states are not parsed
+            if (const auto* group = model::find_group(*record->job, record->alloc->task_group()))
+                tasks["dead"] += group->tasks_size();
+        }
         const auto& status = record->alloc->client_status();
         if (status == model::kAllocClientPending)
             ++pending;
