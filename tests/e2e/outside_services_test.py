@@ -65,14 +65,6 @@ INSTANCE_ROLE = {"/latest/meta-data/iam/security-credentials": "role",
                  "/latest/meta-data/iam/security-credentials/role": json.dumps(ACCESS_KEY | {"Code": "Success"})}
 
 
-class FrontedProvider(Provider):
-    public_url = ""
-
-    @property
-    def url(self) -> str:
-        return self.public_url
-
-
 class Services:
     """All outside services behind one fault, and an agent that uses them."""
 
@@ -87,13 +79,14 @@ class Services:
         self.front.foreign_url = self.metadata.foreign_url = self.foreign.url
         self.host = f"{PROXIED_NAME if proxy else '127.0.0.1'}:{self.front.server_port}"
         self.url = f"https://{self.host}"
-        self.provider = FrontedProvider()
+        self.provider = Provider()
         self.provider.close()
-        self.provider.public_url, self.provider.people = self.url, {"sub": "alice"}
+        self.provider.issuer, self.provider.people = self.url, {"sub": "alice"}
         Path(folder, "aws").write_text("".join(
             f"[profile {name}]\nrole_arn = arn:aws:iam::1:role/{name}\ncredential_source = {source}\n"
             for name, source in (("instance", "Ec2InstanceMetadata"), ("container", "EcsContainer"))))
         self.environment = {
+            **{name: "" for name in os.environ if name.startswith(("AWS_", "GOOGLE_"))},
             "HOME": folder, "SSL_CERT_FILE": self.certificate[0], "SSL_CERT_DIR": "/nonexistent",
             "AWS_CONFIG_FILE": f"{folder}/aws", "AWS_ENDPOINT_URL": self.url, "AWS_REGION": "eu-west-1",
             "AWS_EC2_METADATA_SERVICE_ENDPOINT": self.metadata.url, "AWS_CONTAINER_AUTHORIZATION_TOKEN": SECRET,
