@@ -22,7 +22,7 @@ constexpr int kBlobAttemptsMax = 15;                      // in a row without pr
 constexpr int64_t kRefreshRetryAfterMaxNs = 5 * kSecond;  // the task can start from the cache instead
 
 constexpr int64_t kPrefetchHoldNs = 15 * kMinute;
-constexpr int64_t kResumeNs = 10 * kMinute;  // how long an interrupted pull's files are kept
+constexpr int64_t kResumeNs = 10 * kMinute;           // how long an interrupted pull's files are kept
 constexpr int64_t kPinnedPullTimeoutNs = 24 * kHour;  // for `drover image pull` and `import`
 constexpr int64_t kCollectIntervalNs = kMinute;
 // Low disk space spares an image or a pull for this long after its last use, for a restarting task.

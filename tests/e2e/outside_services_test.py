@@ -194,7 +194,7 @@ def setUpModule() -> None:
     require(os.geteuid() == 0, "needs root")
     address = [f"{METADATA_ADDRESS}/32", "dev", "lo"]
     subprocess.run(["ip", "address", "add", *address], check=True)
-    unittest.addModuleCleanup(subprocess.run, ["ip", "address", "del", *address], check=True)
+    unittest.addModuleCleanup(lambda: subprocess.check_call(["ip", "address", "del", *address]))
 
 
 class OutsideServices(unittest.TestCase):
