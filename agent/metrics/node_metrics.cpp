@@ -225,8 +225,11 @@ void NodeMetrics::write_plugins(cluster::MetricsResponse& out) {
     }
 }
 
-void NodeMetrics::write_images(cluster::MetricsResponse& out) const {
+void NodeMetrics::write_images(cluster::MetricsResponse& out) {
+    if (mono_now() < images_paused_until_) return;
     const auto text = run_image_command(sources_.plugins, {"stats"}, std::chrono::seconds(1));
+    if (!text && text.error().code() == Code::DeadlineExceeded)
+        images_paused_until_ = mono_now() + 30 * kSecond;
     if (!text) return;
     const auto stats = try_parse_json(*text);
     add_gauge(out, "client.images.count", labels_, int_at(stats, "count"));

@@ -2,6 +2,7 @@
 // The client's part of /v1/metrics: host, devices, plugins, log backlog and task resource usage. Everything
 // except the task counters is measured at scrape time. Thread-safe.
 #pragma once
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -50,7 +51,7 @@ class NodeMetrics {
     Result<LogStreams> log_streams();
     void write_host(cluster::MetricsResponse& out);
     void write_plugins(cluster::MetricsResponse& out);
-    void write_images(cluster::MetricsResponse& out) const;
+    void write_images(cluster::MetricsResponse& out);
     void write_logs(const LogStreams& streams, cluster::MetricsResponse& out) const;
     void write_allocs(const ports::MetricsScope& scope, const LogStreams& streams,
                       cluster::MetricsResponse& out) const;
@@ -62,7 +63,8 @@ class NodeMetrics {
     const double core_mhz_;
     HostStatsProbe probe_;  // not shared, so that percentages cover the time since the last scrape
     TaskCounts counts_;
-    std::mutex logd_mutex_;  // guards sources_.logd
+    std::atomic<int64_t> images_paused_until_ = 0;  // keeps calls to a stalled driver from accumulating
+    std::mutex logd_mutex_;                         // guards sources_.logd
     std::mutex mutex_;
     // The executables of the plugins that were already running when this agent started. For these plugins,
     // even the first launch by this agent counts as a restart in the metrics.

@@ -233,7 +233,9 @@ Error Registry::connection_error(const Error& cause) const {
         return explain(Code::FailedPrecondition, summary, cause);
     };
     if (cause.code() == Code::Cancelled) return cause;
-    if (cause.code() == Code::InvalidArgument) return permanent("cannot send the request");
+    // An unusable proxy must not keep a cached image from starting.
+    if (cause.code() == Code::InvalidArgument && !cause.message().starts_with("proxy:"))
+        return permanent("cannot send the request");
     if (cause.code() == Code::FailedPrecondition) {
         if (lacks_tls(cause))
             return permanent(

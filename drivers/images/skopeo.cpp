@@ -78,12 +78,12 @@ std::string fatal_message(std::string_view output) {
     return replace_all(output, "\\\"", "\"");
 }
 
+}  // namespace
+
 Result<std::string> find_skopeo() {
     if (auto path = find_program("skopeo")) return std::move(*path);
     return make_error(Code::FailedPrecondition, "skopeo is not in PATH; install it (`apt install skopeo`)");
 }
-
-}  // namespace
 
 Error explain_skopeo_error(std::string_view output, std::string_view name) {
     constexpr size_t kShownBytes = 600;

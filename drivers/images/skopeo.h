@@ -9,6 +9,9 @@
 
 namespace drover::drivers::images {
 
+// Returns skopeo's path, or an error that says how to install it.
+Result<std::string> find_skopeo();
+
 struct Copy {
     std::string registry;
     std::string name;       // fully qualified

@@ -275,6 +275,7 @@ Status Store::pull_and_pin(Request request, const std::string& image, const Dock
 
 Status Store::import_archive(Request request, const ReadArchive& read, const std::string& name,
                              const DockerPluginConfig& plugin) {
+    DROVER_CHECK(find_skopeo());  // before the upload
     const Catalog catalog(dir_);
     DROVER_CHECK(catalog.create());
     const auto reserve_space = [&]() -> Status {

@@ -11,6 +11,7 @@
 #include <map>
 
 #include "base/disk_space.h"
+#include "base/disk_usage.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "drivers/container/container_spec.h"
@@ -22,6 +23,8 @@ constexpr size_t kNamedVolumesMax = 1024;  // per namespace
 constexpr size_t kVolumeDepthMax = 256;
 constexpr size_t kTrackedLinksMax = 100'000;  // further hard links become separate files
 constexpr off_t kCopyChunkBytes = 16 << 20;
+constexpr uint64_t kUncheckedCopyBytes = 64U << 20U;
+constexpr uint64_t kCopiedEntryBytes = 4096;
 
 // Copies file capabilities and user attributes, the only ones that unpacked images have.
 Status copy_xattrs(const Directory::Entry& from, const Directory::Entry& to) {
@@ -56,8 +59,7 @@ Status copy_metadata(const Directory::Entry& from, const Directory::Entry& to) {
 
 class TreeCopy {
  public:
-    TreeCopy(const Directory& top, const std::function<bool()>& cancelled)
-        : top_(top), cancelled_(cancelled) {}
+    TreeCopy(const Directory& top, const VolumeStore& store) : top_(top), store_(store) {}
 
     // `prefix` is the path of `to` below the top.
     Status copy_directory(const Directory& from, const Directory& to, const std::string& prefix = "",
@@ -67,7 +69,7 @@ class TreeCopy {
                               kVolumeDepthMax);
         DROVER_TRY(const auto names, from.list());
         for (const std::string& name : names) {
-            DROVER_CHECK(check_cancelled());
+            DROVER_CHECK(may_write(kCopiedEntryBytes));
             DROVER_TRY(auto entry, from.find(name));
             if (!S_ISDIR(entry.mode)) {
                 DROVER_CHECK(copy_file(entry, to, name, prefix + name));
@@ -81,9 +83,9 @@ class TreeCopy {
     }
 
  private:
-    Status check_cancelled() const {
-        if (cancelled_()) return make_error(Code::Cancelled, "cancelled, because the task is stopping");
-        return {};
+    Status may_write(uint64_t bytes) const {
+        if (store_.cancelled()) return make_error(Code::Cancelled, "cancelled, because the task is stopping");
+        return store_.budget->spend(bytes, top_.path());
     }
 
     Status copy_file(const Directory::Entry& file, const Directory& to, const std::string& name,
@@ -114,10 +116,10 @@ class TreeCopy {
         DROVER_TRY(const auto in, file.open(O_RDONLY));
         const auto failed = [&] { return Error::from_errno("copy " + file.path); };
         for (off_t at = 0; (at = ::lseek(in.get(), at, SEEK_DATA)) >= 0;) {
-            DROVER_CHECK(check_cancelled());
             const off_t end = ::lseek(in.get(), at, SEEK_HOLE);
             if (end < 0 || ::lseek(out.get(), at, SEEK_SET) < 0) return failed();
             const auto count = static_cast<size_t>(std::min(end - at, kCopyChunkBytes));
+            DROVER_CHECK(may_write(count));
             const ssize_t sent = ::sendfile(out.get(), in.get(), &at, count);
             if (sent < 0 && errno != EINTR) return failed();
             if (sent == 0) return make_error(Code::DataLoss, "copy {}: the file ends early", file.path);
@@ -127,7 +129,7 @@ class TreeCopy {
     }
 
     const Directory& top_;
-    const std::function<bool()>& cancelled_;
+    const VolumeStore& store_;
     std::map<std::pair<uint64_t, uint64_t>, std::string> links_;  // first copies, by device and inode
 };
 
@@ -163,13 +165,25 @@ Status move_into_volume(const Directory& volumes, const std::string& copy_name, 
 
 }  // namespace
 
+Status CopyBudget::spend(uint64_t bytes, const std::string& path) {
+    spent_ += bytes;
+    if (spent_ <= kUncheckedCopyBytes) return {};
+    if (image_bytes_ == 0)
+        for (const std::string& layer : layers_) image_bytes_ += tree_disk_bytes(layer);
+    if (spent_ > kUncheckedCopyBytes + 2 * image_bytes_)
+        return invalid(
+            "the volumes overlap, and their copies would take more than twice the size of the image");
+    if (is_disk_nearly_full(path)) return Error::from_errno("copy to " + path, ENOSPC);
+    return {};
+}
+
 Result<std::string> VolumeStore::create_anonymous(const std::string& dir, const std::string& name,
                                                   const std::optional<Directory>& content) const {
     DROVER_TRY(const auto parent, Directory::open(dir));
     DROVER_CHECK(parent.remove_all(name));
     DROVER_TRY(const auto volume, parent.ensure_dir(name, {0755}));
     if (!content) return join_path(dir, name);
-    if (auto copied = TreeCopy(volume, cancelled).copy_directory(*content, volume); !copied) {
+    if (auto copied = TreeCopy(volume, *this).copy_directory(*content, volume); !copied) {
         static_cast<void>(parent.remove_all(name));  // frees the space; the next call tries again
         return std::move(copied).error();
     }

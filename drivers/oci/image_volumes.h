@@ -5,14 +5,30 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/directory.h"
 
 namespace drover::drivers::oci {
 
+// Limits what one task's volumes copy from its image. Volumes can overlap, so a small image could otherwise
+// fill the disk.
+class CopyBudget {
+ public:
+    explicit CopyBudget(std::vector<std::string> layers) : layers_(std::move(layers)) {}
+    // Accounts for `bytes` that are about to be written to the file system of `path`.
+    Status spend(uint64_t bytes, const std::string& path);
+
+ private:
+    std::vector<std::string> layers_;
+    uint64_t spent_ = 0;
+    uint64_t image_bytes_ = 0;  // measured only for a large copy
+};
+
 struct VolumeStore {
     std::string named_dir;  // holds NAMESPACE/NAME
     std::function<bool()> cancelled;
+    CopyBudget* budget;
 
     // Creates the directory `name` in `dir`, and returns its path. `content` is the image's directory, if
     // any, which must not change during the call.

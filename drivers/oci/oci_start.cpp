@@ -229,8 +229,9 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
     DROVER_CHECK(prepare_image_root(bundle.root, root_user));
     DROVER_CHECK(set_process(request, image.config, bundle));
     DROVER_TRY(record.address, set_network(request, plugin, dir, bundle));
+    CopyBudget budget(image.layers);
     const VolumeStore volumes{state_dir() + "/.volumes",
-                              [start = find_start(task.id)] { return start->cancelled.load(); }};
+                              [start = find_start(task.id)] { return start->cancelled.load(); }, &budget};
     DROVER_CHECK(set_mounts(request, image.config, dir, volumes, pins, bundle));
     if (mapper) DROVER_CHECK(map_mounts(ids, files, *mapper, bundle));
     DROVER_CHECK(apply_cdi_edits(edits, HostView(), bundle));

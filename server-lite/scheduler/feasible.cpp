@@ -122,14 +122,24 @@ std::string attribute_text(const model::Attribute& a) {
     return fmt::format("f{} {}", a.float_(), a.unit());
 }
 
+std::string plugin_option_reason(const model::TaskGroup& group, const model::Node& node) {
+    for (const auto& task : group.tasks())
+        if (auto reason = model::plugin_refusal(task, node); !reason.empty()) return reason;
+    return {};
+}
+
 // Checks only named host networks, because same_for_a_kind() assumes that the default one never matters.
-std::string ipv6_port_reason(const model::TaskGroup& group, const model::Task& task,
-                             const model::Node& node) {
+std::string ipv6_port_reason(const model::TaskGroup& group, const model::Node& node) {
+    const auto is_published = [&](const std::string& label) {
+        return std::ranges::any_of(group.tasks(), [&](const model::Task& task) {
+            return model::publishes_from_ipv4_bridge(group, task, label, node);
+        });
+    };
     for (const auto& network : group.networks())
         for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
             for (const auto& port : *ports)
                 if (!port.host_network().empty() && port.host_network() != "default" &&
-                    model::publishes_from_ipv4_bridge(group, task, port.label(), node) &&
+                    is_published(port.label()) &&
                     address_of(node, port.host_network()).find(':') != std::string::npos)
                     return fmt::format("oci plugin has no bridge_subnet_ipv6 for port \"{}\"", port.label());
     return {};
@@ -273,9 +283,12 @@ std::string GroupFeasibility::class_reason(const model::Node& node) const {
     if (!daemon_option_.empty() && node.attributes().contains(model::kDockerServedBy))
         return "missing Docker daemon for " + daemon_option_;
     if (auto reason = isolation_reason(node); !reason.empty()) return reason;
-    for (const auto& task : group_.tasks())
-        if (auto reason = model::plugin_refusal(task, node); !reason.empty()) return reason;
-    return {};
+    return plugin_option_reason(group_, node);
+}
+
+bool GroupFeasibility::only_plugin_refuses(const model::Node& node) const {
+    const std::string option = plugin_option_reason(group_, node), port = ipv6_port_reason(group_, node);
+    return !(option.empty() && port.empty()) && class_reason(node) == option && node_reason(node) == port;
 }
 
 std::string GroupFeasibility::isolation_reason(const model::Node& node) const {
@@ -307,11 +320,10 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
     }
     for (const auto* c : by_node_constraints_)
         if (!check_constraint(*c, node)) return constraint_text(*c);
-    for (const auto& task : group_.tasks())
-        if (auto reason = ipv6_port_reason(group_, task, node); !reason.empty()) return reason;
     if (!devices_.device_requests.empty() && !offer_hardware(devices_, hardware_of(node), {}))
         return "missing devices";
-    return network_or_volume_reason(node);
+    if (auto reason = network_or_volume_reason(node); !reason.empty()) return reason;
+    return ipv6_port_reason(group_, node);
 }
 
 std::vector<const model::Constraint*> GroupFeasibility::constraints() const {

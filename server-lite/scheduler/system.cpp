@@ -24,6 +24,12 @@ PlaceWish replacement(const model::TaskGroup& group, const AllocPtr& record) {
     return {record->alloc->name(), &group, record, StopWish{record, why::kUpdating, ""}, false};
 }
 
+// Unlike a constraint, an option that a plugin refuses is no request to leave the node. The update fails
+// there, and the old version keeps running.
+bool is_refused_update(const Work& work, const model::TaskGroup& group, const model::Node& node) {
+    return GroupFeasibility(*work.job, group, &work.state).only_plugin_refuses(node);
+}
+
 // What becomes of one live allocation; its node needs no other.
 void settle(Work& work, const Fallback& fallback, const model::TaskGroup& group, const AllocPtr& record,
             Sorted& sorted) {
@@ -57,7 +63,8 @@ void settle(Work& work, const Fallback& fallback, const model::TaskGroup& group,
         sorted.keep.emplace(alloc.id(), record);
         return;
     }
-    if (!work.placer->suits(group, *node, *record)) return stop(why::kNotNeeded);
+    if (!work.placer->suits(group, *node, *record) && !is_refused_update(work, group, *node))
+        return stop(why::kNotNeeded);
     if (model::group_update(*record->job, *work.job, group.name()) == model::GroupUpdate::InPlace)
         sorted.in_place.push_back(record);
     else
@@ -96,7 +103,9 @@ Placing place_on(Work& work, VersionPlacers& placers, const PlaceWish& wish, con
     auto option = placers.select(wish, std::move(request), metric);
     if (!option) {
         if (wish.stop) work.placer->restored(*wish.stop->alloc);
-        if (metric.nodes_filtered() > 0 && metric.nodes_exhausted() == 0) return Placing::Unfit;
+        if (metric.nodes_filtered() > 0 && metric.nodes_exhausted() == 0 &&
+            !(wish.stop && is_refused_update(work, *wish.group, *work.state.node(node_id))))
+            return Placing::Unfit;
         add_failure(work, wish.group->name(), std::move(metric));
         return Placing::NoRoom;
     }

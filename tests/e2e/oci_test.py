@@ -319,6 +319,14 @@ class DefaultPermissions(ImageTest):
         script = "[ -c /dev/null ]; [ ! -e /dev/new ]; [ -d /sys/class ]; ls -d /devices"
         self.assertEqual(self.result(self.submit("oci", image=image, args=["sh", "-ec", script])), "/devices\n")
 
+    def test_volumes_cannot_multiply_an_images_files(self) -> None:
+        links = [f"/link{number}" for number in range(20)]
+        image = self.registry.push("multiplied:1", busybox_image().extend(
+            file("data/zeros", "\0" * (8 << 20)), *(symlink(link[1:], "/data") for link in links),
+            Volumes=dict.fromkeys(links, {})))
+        self.assertIn("more than twice the size of the image",
+                      self.result(self.submit("oci", image=image, args=["echo", "ran"])))
+
     def test_task_files_cannot_replace_devices(self) -> None:
         image = self.registry.push("alias:1", busybox_image().extend(symlink("alias", "/dev")))
         for target in ("/dev", "/alias", "/alias/pts"):
