@@ -70,8 +70,12 @@ Status check_configuration(const std::vector<std::string>& paths, Host& host, Re
 void check_disk(const Host& host, const std::string& path, Report& report) {
     model::HostDiskStats disk;
     if (!agent::read_disk_usage(path, disk) || disk.size() == 0) return;
-    if (!is_disk_full(path))
-        return report.ok("disk", fmt::format("{} has {} MiB free", path, disk.available() >> 20));
+    if (!is_disk_full(path)) {
+        const auto space = fmt::format("{} has {} MiB free", path, disk.available() >> 20);
+        if (!host.config.client().enabled() || !is_disk_nearly_full(path)) return report.ok("disk", space);
+        return report.problem(Severity::Warning, "disk", space + ", so the node takes no new work",
+                              "Free space or inodes there.");
+    }
     report.problem(
         Severity::Error, "disk", fmt::format("the file system of {} is full", path),
         path == host.config.data_dir()

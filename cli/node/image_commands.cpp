@@ -87,6 +87,8 @@ class ImageNodes {
             for (size_t end = 0; (end = pending.find('\n')) != std::string::npos; pending.erase(0, end + 1))
                 print(node, pending.substr(0, end));
         });
+        if (!done && done.error().message().find("plugin was lost") != std::string::npos)
+            return Error(Code::Unavailable, "the node's oci plugin was restarted; run the command again");
         if (done || done.error().code() != Code::Unavailable) return done;
         return Error(Code::Unavailable, "the connection to the node was lost; run the command again");
     }

@@ -34,7 +34,7 @@ Result<ImageRef> parse_image(const std::string& text) {
         image.tag = "latest";
     }
     if (rest.empty() || rest.back() == '/' || rest.find_first_of(" \t\n?#") != std::string::npos)
-        return bad("is no image's name");
+        return bad("expected a name such as registry.example.com/team/app:1.4, without spaces");
     image.repository = rest;
     const std::string first = rest.substr(0, rest.find('/'));
     const bool has_registry = rest.find('/') != std::string::npos &&

@@ -20,6 +20,7 @@ constexpr size_t kManifestRequestsMax = 8;                // an image's manifest
 constexpr int kManifestAttemptsMax = 5;                   // about three seconds
 constexpr int kBlobAttemptsMax = 15;                      // in a row without progress: about a minute
 constexpr int64_t kRefreshRetryAfterMaxNs = 5 * kSecond;  // the task can start from the cache instead
+constexpr int64_t kRefreshTimeoutNs = 15 * kSecond;       // likewise, until the manifest has arrived
 
 constexpr int64_t kPrefetchHoldNs = 15 * kMinute;
 constexpr int64_t kResumeNs = 10 * kMinute;           // how long an interrupted pull's files are kept

@@ -112,8 +112,13 @@ class Puller {
         auto result = std::async(std::launch::async, [&] {
             return resolve_image(sources, pull_.credentials, known_digest, transfer_);
         });
+        const int64_t deadline = pull_.has_fallback ? mono_now() + kRefreshTimeoutNs : http::kForever;
         while (result.wait_for(std::chrono::nanoseconds(kPullTickNs)) != std::future_status::ready) {
             Status status = check_activity();
+            if (status && mono_now() > deadline)
+                status = make_error(Code::Unavailable, "the registry did not answer within {}",
+                                    format_duration(kRefreshTimeoutNs))
+                             .with_retry(Retry::Yes);
             if (status) status = tick();
             if (status) continue;
             transfer_.canceller().cancel();

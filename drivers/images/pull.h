@@ -17,6 +17,7 @@ struct Pull {
     // The identities whose images the task may use. The first is its own.
     std::vector<std::string> identities;
     int64_t activity_timeout_ns = 0;
+    bool has_fallback = false;  // whether the task starts from the cache if the registry is unavailable
     // Called ten times a second with a description of the progress. An error ends the pull.
     std::function<Status(const std::string& progress)> tick;
     // Emits a task event. Like `tick`, it is called on the thread of pull_image().

@@ -72,6 +72,7 @@ class Acquisition {
         // The hold also keeps the cached image from being collected while it is refreshed.
         auto cached = hold_cached();
         if (cached && !must_refresh()) return cached;
+        pull_.has_fallback = cached && !task_.force_pull;
         auto pulled = pull_with_space();
         if (pulled) return pulled;
         Error error = std::move(pulled).error();

@@ -132,7 +132,7 @@ class RunBuilder {
         }
         const auto outcome = attempt_outcome(alloc);
         slot.exit_code = outcome == model::kRunSucceeded ? 0 : attempt_exit_code(alloc, group);
-        if (brief.server_terminal) slot.finish_time = task_finish_time(alloc);
+        slot.finish_time = task_finish_time(alloc);
         if (!awaited_another_attempt(alloc, group, outcome, slot.status == model::kRunCancelled))
             slot.status = outcome;
     }

@@ -179,6 +179,19 @@ class OciOnly(PullCase):
         proxy.faults |= {"/token": [429], "/manifests/flaky": [502]}
         self.runs("flaky")
 
+    def test_a_cached_image_starts_while_the_registry_shows_a_maintenance_page_or_hangs(self) -> None:
+        registry.push("outage:latest", sample("outage"))
+        self.assertEqual(self.start("outage").output(), "outage")
+        proxy.faults["/outage/manifests/"] = b"<html>maintenance</html>"
+        run = self.start("outage")
+        self.assertEqual(run.output(), "outage")
+        self.assertIn("the response is not a manifest", run.events())
+        registry.push("outage:latest", sample("newer"))
+        with proxy.stalling("/outage/manifests/"):
+            run = self.start("outage")
+            self.assertEqual(run.output(), "outage")
+            self.assertIn("did not answer within 15s", run.events())
+
     def test_layers_download_at_the_same_time(self) -> None:
         image = sample("lower").extend(file("name", "parallel"))
         registry.push("app:parallel", image)

@@ -202,6 +202,16 @@ TEST_F(RunsTest, UpdateOfTheTaskSaysWhatItStopsAndRepeats) {
     EXPECT_THAT(warnings, HasSubstr("runs 1 finished allocation again"));
 }
 
+TEST_F(RunsTest, LoweringTheCountSaysWhatItStopsAndForgets) {
+    auto job = array(4, 3);
+    run(*server_, job);
+    end(0, 0), end(1, 0);
+    job.mutable_task_groups(0)->set_count(1);
+    const auto warnings = run(*server_, job).warnings();
+    EXPECT_THAT(warnings, HasSubstr("stops 2 running allocations"));
+    EXPECT_THAT(warnings, HasSubstr("lowers the count of group"));
+}
+
 TEST_F(RunsTest, StoppedArrayResumesButAFinishedOneStartsOver) {
     const auto job = array(3, 1);
     run(*server_, job);
