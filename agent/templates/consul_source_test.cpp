@@ -37,7 +37,7 @@ class ConsulSourceTest : public ::testing::Test {
     std::string fetch(const Server& server, const Dependency& question, uint64_t index = 0) {
         agentconfig::AgentConfig config;
         config.add_consul()->set_address(fmt::format("127.0.0.1:{}", server.port()));
-        boost::asio::io_context io;
+        io.restart();
         std::string out;
         fetch_from_consul({*ConsulClient::create(config)}, boost::asio::make_strand(io), question, index,
                           cancel, [&](uint64_t seen, const Result<DependencyData>& answer) {
@@ -51,6 +51,8 @@ class ConsulSourceTest : public ::testing::Test {
         return out;
     }
 
+    // Outlives the test's server, whose thread may release a cancelled query and its timer.
+    boost::asio::io_context io;
     const std::shared_ptr<ports::CancelToken> cancel = std::make_shared<ports::CancelToken>();
 };
 
