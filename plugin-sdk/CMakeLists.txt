@@ -2,6 +2,7 @@
 # sdk_wire: values, schemas and their wire forms, for both ends of the protocol. plugin-sdk: what a plugin links.
 drover_room(NAME sdk_wire ROOM plugin-sdk DEPS base LIBS drover_plugin_proto
   SRCS
+    values/call.cpp
     values/config.cpp
     values/types.cpp
     wire/device_wire.cpp
@@ -10,6 +11,7 @@ drover_room(NAME sdk_wire ROOM plugin-sdk DEPS base LIBS drover_plugin_proto
     wire/msgpack.cpp
     wire/stats_wire.cpp
     wire/status_wire.cpp
+    wire/text_wire.cpp
 )
 target_include_directories(drover_sdk_wire PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 
@@ -25,6 +27,7 @@ drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
     server/sample_rounds.cpp
     server/serve.cpp
     server/streams.cpp
+    server/unary_call.cpp
     server/work_lane.cpp
     values/driver.cpp
 )

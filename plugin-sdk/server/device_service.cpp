@@ -8,13 +8,30 @@ namespace {
 
 constexpr std::chrono::milliseconds kFingerprintPeriodMin{10};
 
+// Keeps new tasks off the devices, and lets running tasks finish.
+std::vector<DeviceGroup> drained_as_overdue(std::vector<DeviceGroup> groups) {
+    for (auto& group : groups)
+        for (auto& device : group.devices) {
+            if (!device.healthy) continue;
+            device.healthy = false;
+            device.draining = true;
+            device.health_description = kFingerprintOverdue;
+        }
+    return groups;
+}
+
 }  // namespace
 
 grpc::ServerWriteReactor<devicepb::FingerprintResponse>* DeviceService::Fingerprint(
     grpc::CallbackServerContext*, const devicepb::FingerprintRequest*) {
     using Stream = PeriodicStream<devicepb::FingerprintResponse>;
-    auto sample = [this, last = std::optional<std::vector<DeviceGroup>>()]() mutable -> Stream::Sample {
-        auto now = guarded("Fingerprint", "", [&] { return device_.fingerprint(); });
+    Fingerprinter<std::vector<DeviceGroup>> calls(
+        pool_, fingerprint_timeout_ns_, [this] { return device_.fingerprint(); },
+        [this] { fingerprints_.refresh(); });
+    auto sample = [calls, last = std::optional<std::vector<DeviceGroup>>()]() mutable -> Stream::Sample {
+        auto result = calls.next();
+        if (!result && !last) return Stream::Skip{};
+        auto now = result ? std::move(*result) : Result<std::vector<DeviceGroup>>(drained_as_overdue(*last));
         if (!now) return wire::to_status(now.error());
         if (Status sound = wire::check_groups(*now); !sound) return wire::to_status(sound.error());
         if (last == *now) return Stream::Skip{};
@@ -27,13 +44,14 @@ grpc::ServerWriteReactor<devicepb::FingerprintResponse>* DeviceService::Fingerpr
         guarded("Fingerprint", "", [&]() -> Result<int64_t> { return device_.fingerprint_period_ns(); });
     if (!period_ns) return Stream::failed(rounds_, period_ns.error());
     const std::chrono::nanoseconds period(*period_ns);
-    return new Stream(rounds_, std::max<std::chrono::nanoseconds>(period, kFingerprintPeriodMin), std::move(sample));
+    return new Stream(rounds_, std::max<std::chrono::nanoseconds>(period, kFingerprintPeriodMin),
+                      std::move(sample), &fingerprints_);
 }
 
 grpc::ServerUnaryReactor* DeviceService::Reserve(grpc::CallbackServerContext* context,
                                                  const devicepb::ReserveRequest* request,
                                                  devicepb::ReserveResponse* response) {
-    return run_call(pool_, context, "Reserve", "", [this, request, response]() -> Status {
+    return run_call(pool_, context, response, "Reserve", "", [this, request, response]() -> Status {
         std::vector<std::string> ids(request->device_ids().begin(), request->device_ids().end());
         if (ids.empty()) return make_error(Code::InvalidArgument, "Reserve: device_ids is empty");
         const DeviceShare share{request->share(), request->share_memory_mb()};
@@ -64,8 +82,22 @@ grpc::ServerWriteReactor<devicepb::StatsResponse>* DeviceService::Stats(grpc::Ca
 grpc::ServerUnaryReactor* DeviceService::ClearFault(grpc::CallbackServerContext* context,
                                                     const devicepb::ClearFaultRequest* request,
                                                     devicepb::ClearFaultResponse*) {
-    return run_call(pool_, context, "ClearFault", "",
+    return run_call(pool_, context, nullptr, "ClearFault", "",
                     [this, request] { return device_.clear_fault(request->device_id()); });
+}
+
+grpc::ServerUnaryReactor* DeviceService::Prepare(grpc::CallbackServerContext* context,
+                                                 const devicepb::DeviceClaim* request,
+                                                 devicepb::PrepareResponse* response) {
+    return run_call(pool_, context, response, "Prepare", "",
+                    [this, request] { return device_.prepare_devices(wire::from_proto(*request)); });
+}
+
+grpc::ServerUnaryReactor* DeviceService::Release(grpc::CallbackServerContext* context,
+                                                 const devicepb::DeviceClaim* request,
+                                                 devicepb::ReleaseResponse* response) {
+    return run_call(pool_, context, response, "Release", "",
+                    [this, request] { return device_.release_devices(wire::from_proto(*request)); });
 }
 
 }  // namespace drover::sdk

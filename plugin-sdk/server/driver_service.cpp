@@ -6,24 +6,44 @@
 #include "plugin-sdk/wire/driver_wire.h"
 
 namespace drover::sdk {
-DriverService::Reactor* DriverService::run(Context* context, std::string_view name, std::string_view task_id,
+DriverService::Reactor* DriverService::run(Context* context, google::protobuf::Message* response,
+                                           std::string_view name, std::string_view task_id,
                                            std::function<Status()> call) {
-    return run_call(pool_, context, name, task_id, std::move(call));
+    return run_call(pool_, context, response, name, task_id, std::move(call));
+}
+
+std::shared_ptr<std::stop_source> DriverService::begin_start(const std::string& task_id) {
+    const std::lock_guard lock(mutex_);
+    const auto entry = pending_starts_.emplace(task_id, std::stop_source());
+    return {&entry->second, [this, entry](std::stop_source*) {
+                const std::lock_guard erasing(mutex_);
+                pending_starts_.erase(entry);
+            }};
+}
+
+void DriverService::cancel_start(const std::string& task_id) {
+    std::vector<std::stop_source> sources;
+    {
+        const std::lock_guard lock(mutex_);
+        const auto [first, last] = pending_starts_.equal_range(task_id);
+        for (auto entry = first; entry != last; ++entry) sources.push_back(entry->second);
+    }
+    for (auto& source : sources) source.request_stop();  // runs the plugin's callbacks, so without the lock
 }
 
 DriverService::Reactor* DriverService::Init(Context* context, const driverpb::InitRequest*, driverpb::InitResponse*) {
-    return run(context, "Init", "", [] { return Status(); });
+    return run(context, nullptr, "Init", "", [] { return Status(); });
 }
 
 // The agent stops, the tasks do not: nothing to do.
 DriverService::Reactor* DriverService::Shutdown(Context* context, const driverpb::ShutdownRequest*,
                                                 driverpb::ShutdownResponse*) {
-    return run(context, "Shutdown", "", [] { return Status(); });
+    return run(context, nullptr, "Shutdown", "", [] { return Status(); });
 }
 
 DriverService::Reactor* DriverService::TaskConfigSchema(Context* context, const driverpb::TaskConfigSchemaRequest*,
                                                         driverpb::TaskConfigSchemaResponse* response) {
-    return run(context, "TaskConfigSchema", "", [this, response]() -> Status {
+    return run(context, response, "TaskConfigSchema", "", [this, response]() -> Status {
         wire::to_proto(driver_.task_config_schema(), response->mutable_spec());
         return {};
     });
@@ -31,7 +51,7 @@ DriverService::Reactor* DriverService::TaskConfigSchema(Context* context, const 
 
 DriverService::Reactor* DriverService::Capabilities(Context* context, const driverpb::CapabilitiesRequest*,
                                                     driverpb::CapabilitiesResponse* response) {
-    return run(context, "Capabilities", "", [this, response]() -> Status {
+    return run(context, response, "Capabilities", "", [this, response]() -> Status {
         wire::to_proto(driver_.capabilities(), response->mutable_capabilities());
         return {};
     });
@@ -40,10 +60,13 @@ DriverService::Reactor* DriverService::Capabilities(Context* context, const driv
 grpc::ServerWriteReactor<driverpb::FingerprintResponse>* DriverService::Fingerprint(
     Context*, const driverpb::FingerprintRequest*) {
     using Stream = PeriodicStream<driverpb::FingerprintResponse>;
-    auto sample = [this, last = std::optional<sdk::Fingerprint>()]() mutable -> Stream::Sample {
+    Fingerprinter<sdk::Fingerprint> calls(
+        pool_, fingerprint_timeout_ns_, [this] { return driver_.fingerprint(); },
+        [this] { fingerprints_.refresh(); });
+    auto sample = [calls, last = std::optional<sdk::Fingerprint>()]() mutable -> Stream::Sample {
         const auto result =
-            guarded("Fingerprint", "", [&]() -> Result<sdk::Fingerprint> { return driver_.fingerprint(); });
-        sdk::Fingerprint now = result.value_or(sdk::Fingerprint());
+            calls.next().value_or(Result<sdk::Fingerprint>(Error(Code::Unknown, kFingerprintOverdue)));
+        sdk::Fingerprint now = result.value_or(last.value_or(sdk::Fingerprint()));
         if (!result) {  // the stream stays open, so that the driver can become healthy again
             now.health = Health::Unhealthy;
             now.description = result.error().message();
@@ -57,13 +80,13 @@ grpc::ServerWriteReactor<driverpb::FingerprintResponse>* DriverService::Fingerpr
     const auto period_ns =
         guarded("Fingerprint", "", [&]() -> Result<int64_t> { return driver_.fingerprint_period_ns(); });
     if (!period_ns) return Stream::failed(rounds_, period_ns.error());
-    return new Stream(rounds_, std::chrono::nanoseconds(*period_ns), std::move(sample));
+    return new Stream(rounds_, std::chrono::nanoseconds(*period_ns), std::move(sample), &fingerprints_);
 }
 
 DriverService::Reactor* DriverService::RecoverTask(Context* context, const driverpb::RecoverTaskRequest* request,
                                                    driverpb::RecoverTaskResponse*) {
     const std::string& id = request->task_id().empty() ? request->handle().config().id() : request->task_id();
-    return run(context, "RecoverTask", id, [this, request]() -> Status {
+    return run(context, nullptr, "RecoverTask", id, [this, request]() -> Status {
         TaskHandle handle = wire::from_proto(request->handle());
         if (handle.config.id.empty()) handle.config.id = request->task_id();
         if (handle.config.id.empty())
@@ -74,17 +97,20 @@ DriverService::Reactor* DriverService::RecoverTask(Context* context, const drive
 
 DriverService::Reactor* DriverService::StartTask(Context* context, const driverpb::StartTaskRequest* request,
                                                  driverpb::StartTaskResponse* response) {
-    return run_call(
-        starts_, context, "StartTask", request->task().id(), [this, context, request, response]() -> Status {
-            // It may have waited for its turn. An agent that has died meanwhile left nobody who knows of this
-            // task, and the next one starts it under another id.
-            if (context->IsCancelled()) return make_error(Code::Cancelled, "whoever asked has gone");
-            if (request->task().id().empty())
-                return make_error(Code::InvalidArgument, "StartTask: task.id is not set");
-            DROVER_TRY(StartedTask started, driver_.start_task(wire::from_proto(request->task())));
-            wire::to_proto(started, response);
-            return {};
-        });
+    const auto start = begin_start(request->task().id());
+    return run_call(starts_, context, response, "StartTask", request->task().id(), [=, this]() -> Status {
+        // It may have waited for its turn. An agent that has died meanwhile left nobody who knows of this
+        // task, and the next one starts it under another id.
+        if (context->IsCancelled()) return make_error(Code::Cancelled, "whoever asked has gone");
+        if (request->task().id().empty())
+            return make_error(Code::InvalidArgument, "StartTask: task.id is not set");
+        if (start->stop_requested())
+            return make_error(Code::Cancelled, "the task was stopped before it started");
+        const ScopedCall scope({start->get_token(), current_call().deadline_ns});
+        DROVER_TRY(StartedTask started, driver_.start_task(wire::from_proto(request->task())));
+        wire::to_proto(started, response);
+        return {};
+    });
 }
 
 DriverService::Reactor* DriverService::WaitTask(Context*, const driverpb::WaitTaskRequest* request,
@@ -94,21 +120,23 @@ DriverService::Reactor* DriverService::WaitTask(Context*, const driverpb::WaitTa
 
 DriverService::Reactor* DriverService::StopTask(Context* context, const driverpb::StopTaskRequest* request,
                                                 driverpb::StopTaskResponse*) {
-    return run(context, "StopTask", request->task_id(), [this, request] {
+    return run(context, nullptr, "StopTask", request->task_id(), [this, request] {
+        cancel_start(request->task_id());
         return driver_.stop_task(request->task_id(), wire::duration_from_proto(request->timeout()), request->signal());
     });
 }
 
 DriverService::Reactor* DriverService::DestroyTask(Context* context, const driverpb::DestroyTaskRequest* request,
                                                    driverpb::DestroyTaskResponse*) {
-    return run(context, "DestroyTask", request->task_id(), [this, request] {
+    return run(context, nullptr, "DestroyTask", request->task_id(), [this, request] {
+        if (request->force()) cancel_start(request->task_id());
         return driver_.destroy_task(request->task_id(), request->force() ? Force::Yes : Force::No);
     });
 }
 
 DriverService::Reactor* DriverService::InspectTask(Context* context, const driverpb::InspectTaskRequest* request,
                                                    driverpb::InspectTaskResponse* response) {
-    return run(context, "InspectTask", request->task_id(), [this, request, response]() -> Status {
+    return run(context, response, "InspectTask", request->task_id(), [this, request, response]() -> Status {
         DROVER_TRY(TaskStatus status, driver_.inspect_task(request->task_id()));
         wire::to_proto(status, response);
         return {};
@@ -144,9 +172,19 @@ grpc::ServerWriteReactor<driverpb::DriverTaskEvent>* DriverService::TaskEvents(C
 DriverService::Reactor* DriverService::TaskDiskUsage(Context* context,
                                                      const driverpb::TaskDiskUsageRequest* request,
                                                      driverpb::TaskDiskUsageResponse* response) {
-    return run(context, "TaskDiskUsage", request->task_id(), [this, request, response]() -> Status {
+    return run(context, response, "TaskDiskUsage", request->task_id(), [this, request, response]() -> Status {
         DROVER_TRY(const uint64_t bytes, driver_.task_disk_usage(request->task_id()));
         response->set_bytes(bytes);
+        return {};
+    });
+}
+
+DriverService::Reactor* DriverService::ListTasks(Context* context,
+                                                 const driverpb::ListTasksRequest* /*request*/,
+                                                 driverpb::ListTasksResponse* response) {
+    return run(context, response, "ListTasks", "", [this, response]() -> Status {
+        DROVER_TRY(const auto ids, driver_.stored_task_ids());
+        response->mutable_task_ids()->Add(ids.begin(), ids.end());
         return {};
     });
 }
@@ -154,26 +192,26 @@ DriverService::Reactor* DriverService::TaskDiskUsage(Context* context,
 DriverService::Reactor* DriverService::PrefetchTask(Context* context,
                                                     const driverpb::PrefetchTaskRequest* request,
                                                     driverpb::PrefetchTaskResponse* /*response*/) {
-    return run(context, "PrefetchTask", request->task().id(),
+    return run(context, nullptr, "PrefetchTask", request->task().id(),
                [this, request] { return driver_.prefetch_task(wire::from_proto(request->task())); });
 }
 
 DriverService::Reactor* DriverService::ConfineTask(Context* context,
                                                    const driverpb::ConfineTaskRequest* request,
                                                    driverpb::ConfineTaskResponse*) {
-    return run(context, "ConfineTask", request->task_id(),
+    return run(context, nullptr, "ConfineTask", request->task_id(),
                [this, request] { return driver_.confine_task(request->task_id(), request->shared_cpus()); });
 }
 
 DriverService::Reactor* DriverService::SignalTask(Context* context, const driverpb::SignalTaskRequest* request,
                                                   driverpb::SignalTaskResponse*) {
-    return run(context, "SignalTask", request->task_id(),
+    return run(context, nullptr, "SignalTask", request->task_id(),
                [this, request] { return driver_.signal_task(request->task_id(), request->signal()); });
 }
 
 DriverService::Reactor* DriverService::ExecTask(Context* context, const driverpb::ExecTaskRequest* request,
                                                 driverpb::ExecTaskResponse* response) {
-    return run(context, "ExecTask", request->task_id(), [this, request, response]() -> Status {
+    return run(context, response, "ExecTask", request->task_id(), [this, request, response]() -> Status {
         std::vector<std::string> command(request->command().begin(), request->command().end());
         DROVER_TRY(ExecOutput output,
                    driver_.exec_task(request->task_id(), command, wire::duration_from_proto(request->timeout())));
@@ -189,16 +227,18 @@ DriverService::ExecTaskStreaming(Context*) {
 
 DriverService::Reactor* DriverService::CreateNetwork(Context* context, const driverpb::CreateNetworkRequest* request,
                                                      driverpb::CreateNetworkResponse* response) {
-    return run(context, "CreateNetwork", request->alloc_id(), [this, request, response]() -> Status {
-        DROVER_TRY(CreatedNetwork network, driver_.create_network(request->alloc_id(), request->hostname()));
-        wire::to_proto(network, response);
-        return {};
-    });
+    return run(context, response, "CreateNetwork", request->alloc_id(),
+               [this, request, response]() -> Status {
+                   DROVER_TRY(CreatedNetwork network,
+                              driver_.create_network(request->alloc_id(), request->hostname()));
+                   wire::to_proto(network, response);
+                   return {};
+               });
 }
 
 DriverService::Reactor* DriverService::DestroyNetwork(Context* context, const driverpb::DestroyNetworkRequest* request,
                                                       driverpb::DestroyNetworkResponse*) {
-    return run(context, "DestroyNetwork", request->alloc_id(), [this, request] {
+    return run(context, nullptr, "DestroyNetwork", request->alloc_id(), [this, request] {
         return driver_.destroy_network(request->alloc_id(), wire::from_proto(request->isolation_spec()));
     });
 }

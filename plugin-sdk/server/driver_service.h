@@ -2,6 +2,7 @@
 // The Driver service: each RPC becomes one call of sdk::Driver on the worker pool; the long ones are in streams.h.
 #pragma once
 #include "drover/driver.h"
+#include "plugin-sdk/server/fingerprinter.h"
 #include "plugin-sdk/server/streams.h"
 #include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/driver.grpc.pb.h"
@@ -10,13 +11,15 @@ namespace drover::sdk {
 
 class DriverService final : public driverpb::Driver::CallbackService {
  public:
-    DriverService(Driver& driver, ThreadPool& pool)
+    DriverService(Driver& driver, ThreadPool& pool, int64_t fingerprint_timeout_ns = kFingerprintTimeoutNs)
         : driver_(driver),
           pool_(pool),
+          fingerprint_timeout_ns_(fingerprint_timeout_ns),
           starts_(pool, driver.starts_at_once()),
           rounds_(pool),
           waits_(driver, pool) {}
     EventHub& events() { return events_; }
+    Refresher& fingerprints() { return fingerprints_; }
 
     using Context = grpc::CallbackServerContext;
     using Reactor = grpc::ServerUnaryReactor;
@@ -40,6 +43,8 @@ class DriverService final : public driverpb::Driver::CallbackService {
     Reactor* SignalTask(Context*, const driverpb::SignalTaskRequest*, driverpb::SignalTaskResponse*) override;
     Reactor* TaskDiskUsage(Context* context, const driverpb::TaskDiskUsageRequest* request,
                            driverpb::TaskDiskUsageResponse* response) override;
+    Reactor* ListTasks(Context* context, const driverpb::ListTasksRequest* request,
+                       driverpb::ListTasksResponse* response) override;
     Reactor* PrefetchTask(Context* context, const driverpb::PrefetchTaskRequest* request,
                           driverpb::PrefetchTaskResponse* response) override;
     Reactor* ConfineTask(Context*, const driverpb::ConfineTaskRequest*,
@@ -53,11 +58,18 @@ class DriverService final : public driverpb::Driver::CallbackService {
 
  private:
     // Runs `call` on the pool and finishes with what it returns. The messages live until then.
-    Reactor* run(Context* context, std::string_view name, std::string_view task_id,
-                 std::function<Status()> call);
+    Reactor* run(Context* context, google::protobuf::Message* response, std::string_view name,
+                 std::string_view task_id, std::function<Status()> call);
+    // Registers a start, which cancel_start() can stop for as long as the result exists.
+    std::shared_ptr<std::stop_source> begin_start(const std::string& task_id);
+    void cancel_start(const std::string& task_id);
 
     sdk::Driver& driver_;
     ThreadPool& pool_;
+    const int64_t fingerprint_timeout_ns_;
+    std::mutex mutex_;  // guards pending_starts_
+    std::multimap<std::string, std::stop_source> pending_starts_;
+    Refresher fingerprints_;
     WorkLane starts_;
     SampleRounds rounds_;
     EventHub events_;

@@ -13,43 +13,37 @@ namespace drover::sdk {
 grpc::ServerUnaryReactor* BaseService::PluginInfo(grpc::CallbackServerContext* context,
                                                   const basepb::PluginInfoRequest*,
                                                   basepb::PluginInfoResponse* response) {
-    const Status status = guarded("PluginInfo", "", [&]() -> Status {
+    auto* call = new UnaryCall(context, response, "PluginInfo", "");
+    call->run([&]() -> Status {
         wire::to_proto(sdk::PluginInfo{plugin_.type, plugin_.name(), plugin_.version(), {wire::kApiVersion}},
                        response);
         return {};
     });
-    auto* reactor = context->DefaultReactor();
-    finish_call(reactor, status);
-    return reactor;
+    return call;
 }
 
 grpc::ServerUnaryReactor* BaseService::ConfigSchema(grpc::CallbackServerContext* context,
                                                     const basepb::ConfigSchemaRequest*,
                                                     basepb::ConfigSchemaResponse* response) {
-    const Status status = guarded("ConfigSchema", "", [&]() -> Status {
+    auto* call = new UnaryCall(context, response, "ConfigSchema", "");
+    call->run([&]() -> Status {
         if (auto spec = plugin_.config_schema()) wire::to_proto(*spec, response->mutable_spec());
         return {};
     });
-    auto* reactor = context->DefaultReactor();
-    finish_call(reactor, status);
-    return reactor;
+    return call;
 }
 
 grpc::ServerUnaryReactor* BaseService::SetConfig(grpc::CallbackServerContext* context,
                                                  const basepb::SetConfigRequest* request, basepb::SetConfigResponse*) {
-    auto* reactor = context->DefaultReactor();
-    pool_.post([this, reactor, request] {
-        auto set = [&]() -> Status {
-            std::optional<AgentConfig> agent;
-            if (request->has_nomad_config()) {
-                DROVER_TRY(agent, wire::from_proto(request->nomad_config()));
-            }
-            return plugin_.set_config(request->msgpack_config(), agent);
-        };
-        Status status = guarded("SetConfig", "", set).context("SetConfig failed");
-        reactor->Finish(status ? grpc::Status::OK : wire::to_status(status.error()));
-    });
-    return reactor;
+    const auto set = [this, request]() -> Status {
+        std::optional<AgentConfig> agent;
+        if (request->has_nomad_config()) {
+            DROVER_TRY(agent, wire::from_proto(request->nomad_config()));
+        }
+        return plugin_.set_config(request->msgpack_config(), agent);
+    };
+    return run_call(pool_, context, nullptr, "SetConfig", "",
+                    [set] { return guarded("SetConfig", "", set).context("SetConfig failed"); });
 }
 
 // --- GRPCController

@@ -200,13 +200,16 @@ int serve_driver(int, char**, std::unique_ptr<Driver> owned) {
         .set_config = [driver](auto msgpack, const auto& agent) { return driver->set_config(msgpack, agent); }};
     return serve_plugin({std::move(identity), [driver](ThreadPool& pool) {
                              auto* service = new DriverService(*driver, pool);
-                             driver->attach({.task_state_dir = environment("DROVER_TASK_STATE_DIR").value_or(""),
-                                             .cgroup_parent = environment("DROVER_CGROUP_PARENT").value_or("drover"),
-                                             .emit_event = [service](TaskEvent event) {
-                                                 if (event.timestamp_unix_ns == 0)
-                                                     event.timestamp_unix_ns = unix_now();
-                                                 service->events().emit(std::move(event));
-                                             }});
+                             driver->attach(
+                                 {.task_state_dir = environment("DROVER_TASK_STATE_DIR").value_or(""),
+                                  .cgroup_parent = environment("DROVER_CGROUP_PARENT").value_or("drover"),
+                                  .emit_event =
+                                      [service](TaskEvent event) {
+                                          if (event.timestamp_unix_ns == 0)
+                                              event.timestamp_unix_ns = unix_now();
+                                          service->events().emit(std::move(event));
+                                      },
+                                  .fingerprint_changed = [service] { service->fingerprints().refresh(); }});
                              return service;
                          }});
 }
@@ -218,8 +221,14 @@ int serve_device(int, char**, std::unique_ptr<DevicePlugin> owned) {
                             .version = [device] { return device->version(); },
                             .config_schema = [device] { return device->config_schema(); },
                             .set_config = [device](auto msgpack, const auto&) { return device->set_config(msgpack); }};
-    return serve_plugin(
-        {std::move(identity), [device](ThreadPool& pool) { return new DeviceService(*device, pool); }});
+    const auto make_service = [device](ThreadPool& pool) {
+        auto* service = new DeviceService(*device, pool);
+        const std::string root = environment("DROVER_TASK_STATE_DIR").value_or("");
+        device->attach_context({.state_dir = root.empty() ? "" : root + "/.device-" + device->name(),
+                                .fingerprint_changed = [service] { service->fingerprints().refresh(); }});
+        return service;
+    };
+    return serve_plugin({std::move(identity), make_service});
 }
 
 }  // namespace drover::sdk

@@ -7,8 +7,19 @@
 
 namespace drover::sdk {
 
-void finish_call(grpc::ServerUnaryReactor* reactor, const Status& status) {
-    reactor->Finish(status ? grpc::Status::OK : wire::to_status(status.error()));
+void Refresher::add(const void* stream, std::function<void()> refresh) {
+    const std::lock_guard lock(mutex_);
+    streams_[stream] = std::move(refresh);
+}
+
+void Refresher::remove(const void* stream) {
+    const std::lock_guard lock(mutex_);
+    streams_.erase(stream);
+}
+
+void Refresher::refresh() {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [stream, refresh] : streams_) refresh();
 }
 
 std::chrono::nanoseconds stats_period(int64_t asked_ns) {
@@ -28,6 +39,7 @@ class EventHub::Stream final : public grpc::ServerWriteReactor<driverpb::DriverT
         if (writing_ || over_ || hub_.stream_ != this || hub_.backlog_.empty()) return;
         message_.Clear();
         wire::to_proto(hub_.backlog_.front(), &message_);
+        wire::repair_text(message_);
         writing_ = true;
         StartWrite(&message_);
     }
@@ -63,6 +75,12 @@ class EventHub::Stream final : public grpc::ServerWriteReactor<driverpb::DriverT
 };
 
 void EventHub::emit(TaskEvent event) {
+    // Hosts route an event by allocation and task name. Their task IDs are "ALLOCATION/TASK/SUFFIX".
+    const size_t first = event.task_id.find('/'), last = event.task_id.rfind('/');
+    if (first != last) {
+        if (event.alloc_id.empty()) event.alloc_id = event.task_id.substr(0, first);
+        if (event.task_name.empty()) event.task_name = event.task_id.substr(first + 1, last - first - 1);
+    }
     std::lock_guard lock(mutex_);
     // The front may be in flight: it stays, and is popped when it has been written.
     if (backlog_.size() >= kLimit) backlog_.erase(backlog_.begin() + 1);
@@ -87,6 +105,7 @@ class WaitRegistry::Call final : public grpc::ServerUnaryReactor {
     void answer(const Result<ExitResult>& result) {
         if (!result) return Finish(wire::to_status(result.error()));
         wire::to_proto(*result, response_);
+        wire::repair_text(*response_);
         Finish(grpc::Status::OK);
     }
     void OnCancel() override { registry_.forget(task_id_, this); }

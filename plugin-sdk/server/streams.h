@@ -13,6 +13,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -20,12 +21,26 @@
 #include "drover/driver.h"
 #include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/server/sample_rounds.h"
+#include "plugin-sdk/server/unary_call.h"
 #include "plugin-sdk/wire/driver_wire.h"
+#include "plugin-sdk/wire/text_wire.h"
 #include "proto/plugin/driver.pb.h"
 
 namespace drover::sdk {
 
 namespace driverpb = hashicorp::nomad::plugins::drivers::proto;
+
+// Makes a group of periodic streams take their next samples early. Thread-safe.
+class Refresher {
+ public:
+    void add(const void* stream, std::function<void()> refresh);
+    void remove(const void* stream);
+    void refresh();
+
+ private:
+    std::mutex mutex_;
+    std::map<const void*, std::function<void()>> streams_;
+};
 
 // Sample, write, pause, sample, ... until the host cancels or a sample says that the stream is over. There is always
 // exactly one step in progress (a sample on the pool, a write, or a pause), and the end of a step is the only place
@@ -44,8 +59,10 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
         return new PeriodicStream(rounds, {}, [status = wire::to_status(error)] { return Sample(status); });
     }
 
-    PeriodicStream(SampleRounds& rounds, std::chrono::nanoseconds period, std::function<Sample()> sample)
-        : rounds_(rounds), period_(period), sample_(std::move(sample)) {
+    PeriodicStream(SampleRounds& rounds, std::chrono::nanoseconds period, std::function<Sample()> sample,
+                   Refresher* refresher = nullptr)
+        : rounds_(rounds), period_(period), sample_(std::move(sample)), refresher_(refresher) {
+        if (refresher_) refresher_->add(this, [this] { refresh(); });
         rounds_.begin(this);
     }
 
@@ -55,19 +72,33 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
         {
             std::lock_guard lock(mutex_);
             cancelled_ = true;
-            paused = rounds_.leave(this, period_);
+            paused = rounds_.leave(this, pause_);
         }
         if (paused) this->Finish(grpc::Status::OK);
     }
-    void OnDone() override { delete this; }
+    void OnDone() override {
+        if (refresher_) refresher_->remove(this);
+        delete this;
+    }
 
  private:
+    // Bounds the rate of samples if a plugin asks for refreshes in a loop.
+    static constexpr std::chrono::nanoseconds kRefreshDelay = std::chrono::milliseconds(20);
+
+    void refresh() {
+        const std::lock_guard lock(mutex_);
+        if (pause_ > kRefreshDelay && rounds_.leave(this, pause_))
+            rounds_.join(this, pause_ = kRefreshDelay);
+        else
+            stale_ = true;
+    }
     bool take_sample() override {
         if (cancelled()) return this->Finish(grpc::Status::OK), false;
         Sample sample = sample_();
         if (auto* status = std::get_if<grpc::Status>(&sample)) return this->Finish(*status), false;
         if (std::holds_alternative<Skip>(sample)) return pause(), false;
         message_ = std::move(std::get<Message>(sample));
+        wire::repair_text(message_);
         return true;
     }
     void write_sample() override { this->StartWrite(&message_); }
@@ -75,7 +106,8 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
     void pause() {
         {
             std::lock_guard lock(mutex_);
-            if (!cancelled_) return rounds_.join(this, period_);
+            pause_ = std::exchange(stale_, false) ? std::min(kRefreshDelay, period_) : period_;
+            if (!cancelled_) return rounds_.join(this, pause_);
         }
         this->Finish(grpc::Status::OK);
     }
@@ -87,25 +119,13 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
     SampleRounds& rounds_;
     const std::chrono::nanoseconds period_;
     const std::function<Sample()> sample_;
+    Refresher* const refresher_;
     Message message_;
     std::mutex mutex_;
+    std::chrono::nanoseconds pause_{};  // the length of the current or latest pause
+    bool stale_ = false;                // a refresh was requested after the current sample began
     bool cancelled_ = false;
 };
-
-void finish_call(grpc::ServerUnaryReactor* reactor, const Status& status);
-
-// A unary call on the pool or in a lane: finishes with what `call` returns. The messages live until then.
-// `name` and `task_id` are passed to guarded(), and must live as long.
-template <class Workers>
-grpc::ServerUnaryReactor* run_call(Workers& workers, grpc::CallbackServerContext* context,
-                                   std::string_view name, std::string_view task_id,
-                                   std::function<Status()> call) {
-    grpc::ServerUnaryReactor* reactor = context->DefaultReactor();
-    workers.post([reactor, name, task_id, call = std::move(call)] {
-        finish_call(reactor, guarded(name, task_id, call));
-    });
-    return reactor;
-}
 
 // How often a host wants samples; what it does not say, or says wrongly, is a second, and never beyond an hour.
 std::chrono::nanoseconds stats_period(int64_t asked_ns);

@@ -31,6 +31,10 @@ Result<uint64_t> Driver::task_disk_usage(const std::string& /*task_id*/) {
     return make_error(Code::Unimplemented, "driver does not measure disk usage");
 }
 
+Result<std::vector<std::string>> Driver::stored_task_ids() {
+    return make_error(Code::Unimplemented, "driver does not list its tasks");
+}
+
 Status Driver::prefetch_task(const TaskConfig& /*config*/) {
     return make_error(Code::Unimplemented, "driver does not prefetch");
 }

@@ -217,4 +217,23 @@ std::vector<DeviceGroupStats> from_proto(const devicepb::StatsResponse& in) {
     return out;
 }
 
+void to_proto(const DeviceClaim& in, devicepb::DeviceClaim* out) {
+    out->set_alloc_id(in.alloc_id);
+    out->set_task_name(in.task_name);
+    out->set_namespace_(in.job_namespace);
+    out->set_job_id(in.job_id);
+    out->mutable_device_ids()->Assign(in.device_ids.begin(), in.device_ids.end());
+    out->set_share(in.share.part);
+    out->set_share_memory_mb(in.share.memory_mb);
+}
+
+DeviceClaim from_proto(const devicepb::DeviceClaim& in) {
+    return {.alloc_id = in.alloc_id(),
+            .task_name = in.task_name(),
+            .job_namespace = in.namespace_(),
+            .job_id = in.job_id(),
+            .device_ids = {in.device_ids().begin(), in.device_ids().end()},
+            .share = {in.share(), in.share_memory_mb()}};
+}
+
 }  // namespace drover::sdk::wire

@@ -20,6 +20,9 @@ void to_proto(const std::vector<std::string>& ids, const DeviceShare& share, dev
 void to_proto(const DeviceReservation& in, devicepb::ReserveResponse* out);
 DeviceReservation from_proto(const devicepb::ReserveResponse& in);
 
+void to_proto(const DeviceClaim& in, devicepb::DeviceClaim* out);
+DeviceClaim from_proto(const devicepb::DeviceClaim& in);
+
 // Every instance gets a timestamp: one without is thrown away by Nomad's hosts.
 void to_proto(const std::vector<DeviceGroupStats>& in, devicepb::StatsResponse* out);
 // Objects nested deeper than a bound are cut off.

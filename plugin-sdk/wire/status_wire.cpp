@@ -2,6 +2,7 @@
 // Times and errors <-> their wire forms.
 #include <limits>
 
+#include "base/strings.h"
 #include "plugin-sdk/wire/driver_wire.h"
 #include "proto/plugin/status.pb.h"
 
@@ -57,23 +58,24 @@ int64_t timestamp_from_proto(const google::protobuf::Timestamp& in) {
 // --- errors
 
 grpc::Status to_status(const Error& error) {
+    const std::string message = valid_utf8(error.message());
     if (error.retry() == Retry::Yes) {
         structspb::RecoverableError detail;
         detail.set_recoverable(true);
         drover::plugin::RpcStatus status;
         status.set_code(static_cast<int>(grpc::StatusCode::FAILED_PRECONDITION));
-        status.set_message(error.message());
+        status.set_message(message);
         google::protobuf::Any* any = status.add_details();
         any->set_type_url("type.googleapis.com/hashicorp.nomad.plugins.shared.structs.RecoverableError");
         any->set_value(detail.SerializeAsString());
-        return grpc::Status(grpc::StatusCode::FAILED_PRECONDITION, error.message(), status.SerializeAsString());
+        return grpc::Status(grpc::StatusCode::FAILED_PRECONDITION, message, status.SerializeAsString());
     }
     auto code = static_cast<grpc::StatusCode>(error.code());
     // Those by which gRPC tells that there was no answer.
     if (error.code() == Code::Unavailable || error.code() == Code::Cancelled ||
         error.code() == Code::DeadlineExceeded || error.code() == Code::Ok)
         code = grpc::StatusCode::UNKNOWN;
-    return grpc::Status(code, error.message());
+    return grpc::Status(code, message);
 }
 
 Error from_status(const grpc::Status& status) {
@@ -85,7 +87,7 @@ Error from_status(const grpc::Status& status) {
         recoverable.ParseFromString(details.details(0).value()) && recoverable.recoverable()) {
         retry = Retry::Yes;
     }
-    return Error(static_cast<Code>(status.error_code()), status.error_message(), retry);
+    return Error(static_cast<Code>(status.error_code()), valid_utf8(status.error_message()), retry);
 }
 
 }  // namespace drover::sdk::wire

@@ -10,6 +10,7 @@
 // sends them as Unknown.
 #pragma once
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -17,6 +18,7 @@
 #include <variant>
 #include <vector>
 
+#include "drover/call.h"
 #include "drover/hclspec.h"
 #include "drover/types.h"
 
@@ -106,6 +108,24 @@ struct DeviceGroupStats {
     friend bool operator==(const DeviceGroupStats&, const DeviceGroupStats&) = default;
 };
 
+// The devices of this plugin that are assigned to one task of an allocation. `alloc_id` and `task_name`
+// identify the claim. It lasts across the task's restarts.
+struct DeviceClaim {
+    std::string alloc_id, task_name, job_namespace, job_id;
+    std::vector<std::string> device_ids;
+    DeviceShare share = {};
+    friend bool operator==(const DeviceClaim&, const DeviceClaim&) = default;
+};
+
+// The services that the SDK offers to a device plugin.
+struct DeviceContext {
+    // A private directory for this plugin that survives restarts and reboots. The plugin creates it when it
+    // first needs it. Empty under Nomad.
+    std::string state_dir;
+    // Makes the SDK call fingerprint() now and report the result. Thread-safe, and never blocks.
+    std::function<void()> fingerprint_changed = [] {};
+};
+
 class DevicePlugin {
  public:
     virtual ~DevicePlugin() = default;
@@ -146,6 +166,20 @@ class DevicePlugin {
     // device is still unhealthy.
     virtual Status clear_fault(const std::string& /*device_id*/) {
         return Error(Code::Unimplemented, "the plugin does not record faults");
+    }
+
+    // Receives the context, once, before set_config().
+    virtual void attach_context(const DeviceContext& /*context*/) {}
+
+    // Sets the devices up for a task, before reserve(). Idempotent. An error with Retry::Yes is retried, and
+    // any other fails the task. Nomad never calls this or release_devices().
+    virtual Status prepare_devices(const DeviceClaim& /*claim*/) {
+        return Error(Code::Unimplemented, "the plugin does not prepare devices");
+    }
+    // Undoes prepare_devices() after the task has ended, even if that failed or never arrived. Idempotent. It
+    // is repeated until it succeeds, across restarts, and no other task gets the whole device meanwhile.
+    virtual Status release_devices(const DeviceClaim& /*claim*/) {
+        return Error(Code::Unimplemented, "the plugin does not release devices");
     }
 };
 

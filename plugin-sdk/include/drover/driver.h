@@ -19,6 +19,7 @@
 #include <string_view>
 #include <vector>
 
+#include "drover/call.h"
 #include "drover/exec.h"
 #include "drover/hclspec.h"
 #include "drover/types.h"
@@ -37,6 +38,8 @@ struct DriverContext {
     // Shows an event to the user. Any thread, never blocks; kept in a bounded queue while no host listens, and lost
     // when this process crashes.
     std::function<void(TaskEvent)> emit_event;
+    // Makes the SDK call fingerprint() now and report the result. Thread-safe, and never blocks.
+    std::function<void()> fingerprint_changed = [] {};
 };
 
 using ExitCallback = std::function<void(const ExitResult&)>;
@@ -148,6 +151,12 @@ class Driver {
     // example to a writable layer. drover asks about once a minute. May block. The default: Unimplemented,
     // counted as 0.
     virtual Result<uint64_t> task_disk_usage(const std::string& task_id);
+
+    // Returns the ID of every task that this driver holds or has stored, including those that were not
+    // recovered. It must omit the tasks of other agents and other drivers: drover reports a listed task that
+    // it does not know, and destroys it once the servers confirm that it is unwanted. The default:
+    // Unimplemented.
+    virtual Result<std::vector<std::string>> stored_task_ids();
 
  protected:
     const DriverContext& context() const { return context_; }
