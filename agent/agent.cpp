@@ -79,6 +79,7 @@ class ClientAgent::Impl {
                 std::vector<PluginBlock> plugins);
 
     ports::NodePort& port() { return *service_; }
+    PluginHost& plugins() { return *host_; }
     const Identity& identity() const { return identity_; }
     Status health() const { return link_->health(); }
 
@@ -371,10 +372,6 @@ void ClientAgent::Impl::make_service() {
     sources.metrics = metrics_.get();
     sources.plugins = host_.get();
     sources.checks = &services_->results;
-    sources.plugin_status_json = [this] { return host_->plugin_status_json(); };
-    sources.restart_plugin = [this](const std::string& name, std::function<void(Status)> done) {
-        host_->restart(name, std::move(done));
-    };
     service_ = std::make_unique<NodeService>(std::move(sources));
 }
 
@@ -384,6 +381,7 @@ void ClientAgent::Impl::change_node(const std::function<void(model::Node&)>& cha
         std::lock_guard lock(node_mutex_);
         auto changed = std::make_shared<model::Node>(*node_);
         change(*changed);
+        host_->apply_versions(*changed);
         node_ = std::move(changed);
     }
     link_->node_changed();
@@ -484,6 +482,9 @@ void ClientAgent::stop(StopKind kind) {
 }
 ports::NodePort& ClientAgent::node_port() {
     return impl_->port();
+}
+PluginHost& ClientAgent::plugins() {
+    return impl_->plugins();
 }
 const Identity& ClientAgent::identity() const {
     return impl_->identity();

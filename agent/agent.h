@@ -23,6 +23,8 @@ class NodePort;
 
 namespace drover::agent {
 
+class PluginHost;
+
 class ClientAgent {
  public:
     // Opens the store, reattaches to plugins and tasks, and begins to register with the cluster in the
@@ -40,6 +42,7 @@ class ClientAgent {
     void stop(StopKind kind);
 
     ports::NodePort& node_port();
+    PluginHost& plugins();
     // As the servers know this node. Its secret is also the token of what the agent itself asks them.
     const Identity& identity() const;
     const std::string& node_id() const { return identity().node_id; }

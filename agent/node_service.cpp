@@ -244,7 +244,7 @@ std::map<std::string, std::map<std::string, std::string>> NodeService::stats() c
 }
 
 std::string NodeService::plugin_status_json() const {
-    return sources_.plugin_status_json();
+    return sources_.plugins->plugin_status_json();
 }
 
 model::NodeMetaResponse NodeService::metadata() const {
@@ -270,7 +270,7 @@ Status NodeService::renew_identity() {
 Status NodeService::restart_plugin(const std::string& name) {
     auto promise = std::make_shared<std::promise<Status>>();
     auto future = promise->get_future();
-    sources_.restart_plugin(name, [promise](Status status) { promise->set_value(std::move(status)); });
+    sources_.plugins->restart(name, [promise](Status status) { promise->set_value(std::move(status)); });
     if (future.wait_for(kPluginRestart) != std::future_status::ready)
         return make_error(Code::DeadlineExceeded, "plugin {:?} is still starting", name);
     return future.get();

@@ -40,8 +40,6 @@ class NodeService : public ports::NodePort {
         PluginHost* plugins = nullptr;
         NodeMetadata* metadata = nullptr;
         NodeCredentials* credentials = nullptr;
-        std::function<std::string()> plugin_status_json;
-        std::function<void(const std::string& name, std::function<void(Status)> done)> restart_plugin;
     };
     explicit NodeService(Sources sources);
     ~NodeService() override;

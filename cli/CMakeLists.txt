@@ -108,7 +108,7 @@ drover_room(NAME cli PCH FULL
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls
   LIBS re2 drover_daemon_config drover_simulation drover_replay drover_agent_host drover_agent_store drover_agent_task drover_sdk_testing)
 
-# Sets up a machine or a user's CLI for a cluster.
+# Sets up a machine, its plugins, or a user's CLI for a cluster.
 drover_room(NAME cli_setup ROOM cli PCH FULL
   SRCS
     cluster/federate_command.cpp
@@ -120,6 +120,8 @@ drover_room(NAME cli_setup ROOM cli PCH FULL
     cluster/setup_remote.cpp
     cluster/setup_service.cpp
     framework/profile.cpp
+    plugin/plugin_install.cpp
+    plugin/plugin_source.cpp
   DEPS base proto crypto model hcl http jobspec tls
   LIBS drover_cli drover_daemon_config drover_agent_common)
 target_link_libraries(drover_cli PUBLIC drover_cli_setup)

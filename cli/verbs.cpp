@@ -61,6 +61,7 @@ std::vector<Command> node_shutdown_commands();
 std::vector<Command> node_status_commands();
 std::vector<Command> plugin_check_commands();
 std::vector<Command> plugin_commands();
+std::vector<Command> plugin_install_commands();
 std::vector<Command> plugin_new_commands();
 std::vector<Command> plugin_run_commands();
 std::vector<Command> queue_commands();
@@ -139,6 +140,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     node_status_commands,
     plugin_check_commands,
     plugin_commands,
+    plugin_install_commands,
     plugin_new_commands,
     plugin_run_commands,
     queue_commands,

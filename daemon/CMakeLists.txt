@@ -12,6 +12,7 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
     integration_flags.cpp
     join/plan.cpp
     plugin_findings.cpp
+    plugin_installer.cpp
     tasks_unit.cpp
   DEPS base cgroup cloud proto template model jobspec api fingerprint server-lite tls
   LIBS drover_agent_consul drover_agent_vault drover_agent_host)

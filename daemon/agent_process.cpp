@@ -28,6 +28,7 @@
 #include "daemon/certificate_renewer.h"
 #include "daemon/expiry_monitor.h"
 #include "daemon/join/auto_joiner.h"
+#include "daemon/plugin_installer.h"
 #include "fingerprint/fingerprint.h"
 #include "http/client.h"
 #include "jobspec/agent_config.h"
@@ -211,7 +212,21 @@ Status AgentProcess::start_client() {
         *report.mutable_certificates() = certificates->expiring(unix_now());
     };
     DROVER_TRY(client_, agent::ClientAgent::start(std::move(o), *cluster_));
+    start_plugin_installer();
     return {};
+}
+
+void AgentProcess::start_plugin_installer() {
+    const auto plugin_dir = [this] {
+        const std::lock_guard lock(settings_mutex_);
+        return plugin_dir_of(settings_.config, settings_.data_dir);
+    };
+    auto started = PluginInstaller::start(
+        {settings_.data_dir, settings_.config_paths, settings_.dev, plugin_dir}, client_->plugins());
+    if (started)
+        installer_ = std::move(*started);
+    else  // not every file system has sockets
+        log::warn("agent", "plugin install will not work", {{"error", started.error().message()}});
 }
 
 void AgentProcess::start_renewal() {
@@ -327,6 +342,7 @@ void AgentProcess::leave(const std::function<bool(int64_t)>& interrupted_within)
 
 void AgentProcess::stop(agent::StopKind kind) {
     joiner_.reset();
+    installer_.reset();
     if (client_ && kind == agent::StopKind::Node)
         client_->stop(kind);  // whoever asked for it sees the API until then
     advert_.reset();

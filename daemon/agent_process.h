@@ -50,6 +50,7 @@ namespace drover::daemon {
 
 class AutoJoiner;
 class CertificateRenewer;
+class PluginInstaller;
 
 struct AgentSettings {
     agentconfig::AgentConfig config;  // merged, with addresses and advertise complete (host:port)
@@ -92,6 +93,7 @@ class AgentProcess {
     Status start_client();
     Status advertise_and_join();
     Status set_servers(std::vector<std::string> addresses);
+    void start_plugin_installer();
     void start_renewal();
     void serve_http();
     void serve_discovery();
@@ -109,6 +111,7 @@ class AgentProcess {
     ports::ClusterPort* cluster_ = nullptr;
     std::shared_ptr<ports::TaskSockets> sockets_;  // by which tasks ask http_; null without a client
     std::unique_ptr<agent::ClientAgent> client_;
+    std::unique_ptr<PluginInstaller> installer_;  // null without a client
     std::unique_ptr<api::AuditTrail> audit_;  // null when nothing is to be written down
     std::unique_ptr<api::HttpServer> http_;
     std::unique_ptr<api::MetricsExporter> exporter_;   // null without a metrics sink

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # What has no other room in it, apart: the handshake, records, the search for plugins, the start of a process.
-drover_room(NAME agent_launch ROOM agent PCH STD DEPS base LIBS drover_grpc nlohmann_json::nlohmann_json
+drover_room(NAME agent_launch ROOM agent PCH STD DEPS base crypto LIBS drover_grpc nlohmann_json::nlohmann_json
   SRCS
     crash_policy.cpp
     crash_report.cpp
     discover.cpp
     handshake.cpp
+    installed_plugins.cpp
     plugin_log.cpp
     record.cpp
     spawn.cpp
@@ -15,6 +16,7 @@ drover_test(NAME agent_launch DEPS agent_launch
     crash_policy_test.cpp
     discover_test.cpp
     handshake_test.cpp
+    installed_plugins_test.cpp
     plugin_log_test.cpp
     record_test.cpp
     spawn_test.cpp
@@ -33,7 +35,11 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
     dial.cpp
     driver_client.cpp
     exec_stream.cpp
+    guarded_driver.cpp
     image_client.cpp
+    install_plan.cpp
+    install_probe.cpp
+    install_trial.cpp
     msgpack.cpp
     plugin_claims.cpp
     plugin_host.cpp
@@ -41,6 +47,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
     plugin_rpc.cpp
     plugin_rpc_device.cpp
     plugin_setup.cpp
+    plugin_spec.cpp
     plugin_status.cpp
     plugin_supervisor.cpp
     recover_queue.cpp
@@ -61,3 +68,5 @@ drover_test(NAME agent_host PCH FULL TIMEOUT 600 DEPS agent_host
 )
 add_dependencies(agent_host_test drover-driver-mock drover-device-mock)
 drover_fuzz(NAME config_schema PCH FULL SRCS config_schema_fuzz.cpp DEPS agent_host)
+drover_test(NAME agent_install PCH FULL TIMEOUT 600 DEPS agent_host SRCS install_test.cpp)
+add_dependencies(agent_install_test drover-driver-mock drover-device-mock)

@@ -6,6 +6,7 @@
 
 #include <set>
 
+#include "agent/host/installed_plugins.h"
 #include "base/files.h"
 #include "base/strings.h"
 
@@ -16,15 +17,10 @@ namespace {
 constexpr std::string_view kPrefixes[] = {"drover-driver-", "drover-device-", "nomad-driver-",
                                           "nomad-device-"};
 
-std::string key_of(const std::string& file_name) {
-    if (ends_with(file_name, ".exe")) return file_name.substr(0, file_name.size() - 4);
-    return file_name;
-}
-
-bool means(const PluginBlock& block, const FoundPlugin& plugin) {
-    if (block.label == plugin.key) return true;
+bool means(const PluginBlock& block, const std::string& key) {
+    if (block.label == key) return true;
     for (auto prefix : kPrefixes) {
-        if (starts_with(plugin.key, prefix) && block.label == plugin.key.substr(prefix.size())) return true;
+        if (starts_with(key, prefix) && block.label == key.substr(prefix.size())) return true;
     }
     return false;
 }
@@ -41,6 +37,7 @@ void scan(const std::string& dir, bool bundled, const std::vector<PluginBlock>& 
         return;
     }
     for (const auto& name : *names) {
+        if (name == kInstallDirName) continue;
         const std::string path = join_path(dir, name);
         struct stat info {};
         if (::stat(path.c_str(), &info) !=
@@ -57,11 +54,8 @@ void scan(const std::string& dir, bool bundled, const std::vector<PluginBlock>& 
                 fmt::format("skipping file in the plugin directory that is not executable: {}", path));
             continue;
         }
-        FoundPlugin plugin{path, key_of(name), bundled, nullptr};
-        for (const auto& block : blocks) {
-            if (means(block, plugin)) plugin.block = &block;
-        }
-        if (!bundled && !plugin.block) {
+        FoundPlugin plugin{path, plugin_key(name), bundled, find_plugin_block(blocks, plugin_key(name))};
+        if (!bundled && !plugin.block && !path_exists(pin_path(path))) {
             out->warnings.push_back(fmt::format(
                 "skipping plugin without a configuration block: {} (expected: plugin \"{}\" {{ ... }})", path,
                 plugin.key));
@@ -72,6 +66,18 @@ void scan(const std::string& dir, bool bundled, const std::vector<PluginBlock>& 
 }
 
 }  // namespace
+
+std::string plugin_key(const std::string& file_name) {
+    if (ends_with(file_name, ".exe")) return file_name.substr(0, file_name.size() - 4);
+    return file_name;
+}
+
+const PluginBlock* find_plugin_block(const std::vector<PluginBlock>& blocks, const std::string& key) {
+    const PluginBlock* last = nullptr;
+    for (const auto& block : blocks)
+        if (means(block, key)) last = &block;
+    return last;
+}
 
 Discovery discover_plugins(const std::string& bundled_dir, const std::string& plugin_dir,
                            const std::vector<PluginBlock>& blocks) {

@@ -38,6 +38,12 @@ void PluginClaims::release(const PluginSupervisor& owner, const std::string& kep
     });
 }
 
+std::map<std::string, std::string> PluginClaims::versions() const {
+    std::map<std::string, std::string> out;
+    for (const auto& [name, owner] : owners_) out[name] = owner.version;
+    return out;
+}
+
 std::vector<std::string> PluginClaims::names() const {
     std::vector<std::string> out;
     for (const auto& [name, owner] : owners_) out.push_back(name);

@@ -27,6 +27,7 @@ class PluginClaims {
 
     bool has(const std::string& name) const { return owners_.count(name) != 0; }
     std::vector<std::string> names() const;
+    std::map<std::string, std::string> versions() const;  // by name
 
  private:
     struct Owner {

@@ -16,6 +16,7 @@
 
 #include "agent/common/strand.h"
 #include "agent/host/discover.h"
+#include "agent/host/install_trial.h"
 #include "agent/host/plugin_claims.h"
 #include "agent/host/plugin_setup.h"
 #include "agent/host/plugin_status.h"
@@ -29,18 +30,6 @@
 #include "proto/model/model.pb.h"
 
 namespace drover::agent {
-namespace {
-
-
-}  // namespace
-
-std::string bundled_plugin_dir_of_this_binary() {
-    char path[4096];
-    const ssize_t size = ::readlink("/proc/self/exe", path, sizeof path);
-    if (size <= 0) return "";
-    const std::string exe(path, static_cast<size_t>(size));
-    return exe.substr(0, exe.rfind('/')) + "/../lib/drover/plugins";
-}
 
 class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_this<PluginHost::Impl> {
  public:
@@ -51,6 +40,9 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         if (options_.bundled_plugin_dir.empty())
             options_.bundled_plugin_dir = bundled_plugin_dir_of_this_binary();
         DROVER_CHECK(make_dirs(plugins_dir(), 0700));
+        if (const auto undone = roll_back_interrupted_install(options_.plugin_dir); !undone)
+            log::error(kDriverLog, "cannot undo a plugin installation",
+                       {{"error", undone.error().message()}});
         std::vector<std::shared_ptr<PluginSupervisor>> made;
         std::set<std::string> keys;
         for (auto& spec : wanted()) {
@@ -60,7 +52,8 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         DROVER_TRY(const auto left, list_dir(plugins_dir()));
         for (const auto& name : left) {  // of plugins that are no longer there: what still runs is ended
             if (keys.count(name) != 0) continue;
-            made.push_back(std::make_shared<PluginSupervisor>(spec_of(name), options_.limits, io_, *this));
+            made.push_back(std::make_shared<PluginSupervisor>(absent_plugin_spec(options_, name),
+                                                              options_.limits, io_, *this));
         }
         {
             std::lock_guard lock(mutex_);
@@ -136,7 +129,7 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         for (const auto& supervisor : kept) {
             if (specs.count(supervisor->key()) == 0 && !supervisor->status().file.empty()) {
                 release(*supervisor, "its plugin is no longer installed or configured");
-                supervisor->replace(spec_of(supervisor->key()), nullptr);
+                supervisor->replace(absent_plugin_spec(options_, supervisor->key()), nullptr);
             }
         }
         for (const auto& supervisor : kept) {
@@ -169,6 +162,40 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
             return run_on(io_, [done = std::move(done), error] { done(error); });
         }
         (used == meant.end() ? meant.front() : *used)->restart(std::move(done));
+    }
+
+    Result<InstallOutcome> install(const PluginDirectory& directory, const InstallRequest& request,
+                                   std::vector<PluginBlock> blocks, const std::atomic<bool>& cancelled) {
+        std::unique_lock reloading(reload_mutex_);
+        auto options = options_;
+        reloading.unlock();
+        options.plugin_dir = directory.path();
+        options.blocks = std::move(blocks);
+        DROVER_TRY(auto outcome, plan_install(directory, request, options, plugins()));
+        const auto& pin = outcome.pin;
+        const auto key = plugin_key(pin.file.substr(pin.file.rfind('/') + 1));
+        const auto spec =
+            plugin_spec(options, {pin.file, key, false, find_plugin_block(options.blocks, key)});
+        std::unique_lock lock(mutex_);
+        auto found = std::ranges::find(supervisors_, key, &PluginSupervisor::key);
+        if (found == supervisors_.end()) {
+            found =
+                supervisors_.insert(found, std::make_shared<PluginSupervisor>(
+                                               absent_plugin_spec(options, key), options.limits, io_, *this));
+            (*found)->start();
+        }
+        auto& supervisor = **found;
+        auto* driver = pin.type == "driver" ? client(pin.name).get() : nullptr;
+        lock.unlock();
+        DROVER_CHECK(run_install_trial({directory, directory.staged(request.file_name), supervisor, spec,
+                                        driver, options.limits.connect_wait_ns, cancelled},
+                                       outcome));
+        return outcome;
+    }
+
+    void apply_versions(model::Node& node) const {
+        std::lock_guard lock(mutex_);
+        apply_plugin_versions(versions_, node);
     }
 
     std::vector<PluginStatus> plugins() const {
@@ -247,7 +274,7 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         DROVER_CHECK(driver_claims_.claim(claimant, name, version));
         // An upgrade may have given it another name, or made a driver of a device plugin.
         release_names(claimant, name, "", fmt::format("its plugin provides driver \"{}\" now", name));
-        return client(name);
+        return std::shared_ptr<DriverClient>(client(name));
     }
 
     Result<std::shared_ptr<DeviceClient>> claim_devices(PluginSupervisor& claimant, const std::string& name,
@@ -294,37 +321,13 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
  private:
     std::string plugins_dir() const { return options_.state_dir + "/plugins"; }
 
-    // The spec of nothing: what runs under this key is to end.
-    PluginSupervisor::Spec spec_of(const std::string& key) const {
-        PluginSupervisor::Spec spec;
-        spec.key = key;
-        spec.dir = join_path(plugins_dir(), key);
-        if (!options_.cgroup_parent.empty())
-            spec.cgroup = join_path(options_.cgroup_parent, "plugins/" + key);
-        return spec;
-    }
-
     // What is to run by the directories and the configuration as they are now.
     std::vector<PluginSupervisor::Spec> wanted() const {
         const auto found =
             discover_plugins(options_.bundled_plugin_dir, options_.plugin_dir, options_.blocks);
         for (const auto& warning : found.warnings) log::warn(kDriverLog, warning);
-        const auto base_environment = scrubbed_environment(environ);
-        const auto agent = agent_config(options_);
         std::vector<PluginSupervisor::Spec> specs;
-        for (const auto& plugin : found.plugins) {
-            auto spec = spec_of(plugin.key);
-            spec.file = plugin.file;
-            spec.bundled = plugin.bundled;
-            if (plugin.block) {
-                spec.args = plugin.block->args;
-                spec.config = plugin.block->config;
-                spec.config_places = plugin.block->config_places;
-            }
-            spec.agent = agent;
-            spec.env = plugin_environment(options_, base_environment, spec.dir);
-            specs.push_back(std::move(spec));
-        }
+        for (const auto& plugin : found.plugins) specs.push_back(plugin_spec(options_, plugin));
         return specs;
     }
 
@@ -337,13 +340,16 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         device_claims_.release(owner, kept_devices, [&](const std::string& name) {
             if (const auto it = devices_.find(name); it != devices_.end()) it->second->set_groups({});
         });
+        const PluginVersions now{{"driver", driver_claims_.versions()},
+                                 {"device", device_claims_.versions()}};
+        if (std::exchange(versions_, now) != now) run_on(notify_, [news = device_news_] { news->tell(0); });
     }
 
     // Under mutex_: the driver's client, made when missing.
-    std::shared_ptr<DriverClient> client(const std::string& name) {
+    std::shared_ptr<GuardedDriver> client(const std::string& name) {
         auto& slot = drivers_[name];
         if (!slot) {
-            slot = std::make_shared<DriverClient>(
+            slot = std::make_shared<GuardedDriver>(
                 name, options_.limits, io_, [weak = weak_from_this()](const DriverStatus& status) {
                     auto self = weak.lock();
                     if (!self) return;
@@ -407,10 +413,11 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
     // Asked from every thread; held for map operations only, never while a callback runs.
     mutable std::mutex mutex_;
     std::vector<std::shared_ptr<PluginSupervisor>> supervisors_;  // one per key, for the host's whole life
-    std::map<std::string, std::shared_ptr<DriverClient>> drivers_;
+    std::map<std::string, std::shared_ptr<GuardedDriver>> drivers_;
     std::map<std::string, std::shared_ptr<DeviceClient>> devices_;
     PluginClaims driver_claims_{"driver"};
     PluginClaims device_claims_{"device plugin"};
+    PluginVersions versions_;  // of the claims
     std::set<PluginSupervisor*> unsettled_;
     bool settled_ = false;
     bool stopped_ = false;
@@ -450,6 +457,14 @@ void PluginHost::reload(std::string plugin_dir, std::vector<PluginBlock> blocks)
 void PluginHost::restart(const std::string& name, Done<void> done) {
     impl_->restart(name, std::move(done));
 }
+Result<InstallOutcome> PluginHost::install(const PluginDirectory& directory, const InstallRequest& request,
+                                           std::vector<PluginBlock> blocks,
+                                           const std::atomic<bool>& cancelled) {
+    return impl_->install(directory, request, std::move(blocks), cancelled);
+}
+void PluginHost::apply_versions(model::Node& node) const {
+    impl_->apply_versions(node);
+}
 std::unique_ptr<OpenCall> PluginHost::on_driver_change(std::function<void(const DriverStatus&)> callback) {
     return impl_->on_driver_change(std::move(callback));
 }
@@ -464,28 +479,6 @@ std::unique_ptr<OpenCall> PluginHost::on_task_event(std::function<void(const sdk
 }
 void PluginHost::when_settled(int64_t wait_ns, std::function<void()> callback) {
     impl_->when_settled(wait_ns, std::move(callback));
-}
-
-void PluginHost::apply(const DriverStatus& status, model::Node& node) {
-    // What the driver has withdrawn is no attribute of the node any more.
-    if (const auto before = node.drivers().find(status.name); before != node.drivers().end())
-        for (const auto& [key, value] : before->second.attributes()) node.mutable_attributes()->erase(key);
-    model::DriverInfo info;
-    for (const auto& [key, value] : status.attributes) {
-        (*info.mutable_attributes())[key] = value;
-        (*node.mutable_attributes())[key] = value;
-    }
-    info.set_detected(status.detected);
-    info.set_healthy(status.healthy);
-    info.set_health_description(status.description);
-    info.set_update_time(status.updated_at);
-    info.set_task_config_schema(status.task_config_schema);
-    (*node.mutable_drivers())[status.name] = std::move(info);
-    const std::string key = "driver." + status.name;
-    if (status.detected)
-        (*node.mutable_attributes())[key] = "1";
-    else
-        node.mutable_attributes()->erase(key);
 }
 
 }  // namespace drover::agent

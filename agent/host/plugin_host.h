@@ -8,6 +8,7 @@
 // io_context. Crash: before an instance is used its record is durable in
 // <state_dir>/plugins/<name>/record.json, so the next host finds the process again.
 #pragma once
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -32,11 +33,15 @@ class NodeTopology;
 
 namespace drover::agent {
 
+class PluginDirectory;
+struct InstallOutcome;
+struct InstallRequest;
+
 struct PluginHostOptions {
     std::string state_dir;  // the client's, absolute; plugins' records are under <state_dir>/plugins
     std::string
         bundled_plugin_dir;  // its executables are always loaded; empty: bundled_plugin_dir_of_this_binary()
-    std::string plugin_dir;  // executables here are loaded when they have a block; empty: none
+    std::string plugin_dir;  // executables here are loaded when they have a block or pin; empty: none
     std::vector<PluginBlock> blocks;
     std::vector<std::string> driver_allowlist;  // driver names; empty: all
     std::vector<std::string> driver_denylist;
@@ -104,6 +109,10 @@ class PluginHost {
     // the file as it is now. `done`: when it is up, or with the reason of the first failure (NotFound: no
     // such plugin). Its tasks go on either way.
     void restart(const std::string& name, Done<void> done);
+    // Checks a staged plugin against `blocks`, and replaces the file and the process; see install_trial.h.
+    // Blocks, so it must not run on the io_context, and must return before stop().
+    Result<InstallOutcome> install(const PluginDirectory& directory, const InstallRequest& request,
+                                   std::vector<PluginBlock> blocks, const std::atomic<bool>& cancelled);
 
     std::vector<PluginStatus> plugins() const;
     std::vector<DriverStatus> drivers() const;
@@ -115,7 +124,8 @@ class PluginHost {
     std::unique_ptr<OpenCall> on_driver_change(std::function<void(const DriverStatus&)> callback);
     // The device plugins that have been up once, in the order of their names.
     std::vector<std::shared_ptr<DeviceSource>> devices() const;
-    // Called when groups() of any of them has changed, on a thread of the io_context; and once at the beginning.
+    // Called when groups() of any of them or the version of any plugin has changed, on a thread of the
+    // io_context; and once at the beginning.
     std::unique_ptr<OpenCall> on_device_change(std::function<void()> callback);
     // Driver events of tasks ("Driver" task events): routed by alloc_id and task_name.
     std::unique_ptr<OpenCall> on_task_event(std::function<void(const sdk::TaskEvent&)> callback);
@@ -126,6 +136,8 @@ class PluginHost {
 
     // Writes what a status says into a node: Drivers[name], attributes driver.<name> and driver.<name>.*.
     static void apply(const DriverStatus& status, model::Node& node);
+    // Sets the attributes plugins.<type>.<name>.version.
+    void apply_versions(model::Node& node) const;
 
  private:
     class Impl;

@@ -2,8 +2,11 @@
 // See the header.
 #include "agent/host/plugin_setup.h"
 
+#include <unistd.h>
+
 #include "agent/host/handshake.h"
 #include "base/strings.h"
+#include "plugin-sdk/wire/driver_wire.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::agent {
@@ -11,7 +14,21 @@ namespace {
 
 constexpr size_t kSocketDirMax = 80;  // with "/plugin" and ten digits it still fits a socket address
 
+// "v0.1.0" and "0.1.0" are the same version.
+bool same_api_version(std::string_view text) {
+    if (starts_with(text, "v")) text.remove_prefix(1);
+    return text == std::string_view(sdk::wire::kApiVersion).substr(1);
+}
+
 }  // namespace
+
+std::string bundled_plugin_dir_of_this_binary() {
+    char path[4096];
+    const ssize_t size = ::readlink("/proc/self/exe", path, sizeof path);
+    if (size <= 0) return "";
+    const std::string exe(path, static_cast<size_t>(size));
+    return exe.substr(0, exe.rfind('/')) + "/../lib/drover/plugins";
+}
 
 std::map<std::string, std::string> plugin_environment(const PluginHostOptions& options,
                                                       std::map<std::string, std::string> env,
@@ -25,6 +42,21 @@ std::map<std::string, std::string> plugin_environment(const PluginHostOptions& o
     // A socket where only we can look; too long a path leaves it to the plugin (its temporary directory).
     if (dir.size() <= kSocketDirMax) env["PLUGIN_UNIX_SOCKET_DIR"] = dir;
     return env;
+}
+
+Result<std::string> negotiate_api_version(const sdk::PluginInfo& info) {
+    if (info.name.empty()) return make_error(Code::FailedPrecondition, "the plugin does not tell its name");
+    if (info.type != sdk::PluginType::Driver && info.type != sdk::PluginType::Device) {
+        return make_error(Code::FailedPrecondition, "plugin \"{}\" is of the unknown type {}", info.name,
+                          static_cast<int>(info.type));
+    }
+    const auto version = std::find_if(info.api_versions.begin(), info.api_versions.end(), same_api_version);
+    if (version == info.api_versions.end()) {
+        return make_error(Code::FailedPrecondition, "plugin \"{}\" speaks API version {}, this agent {}",
+                          info.name, info.api_versions.empty() ? "none" : join(info.api_versions, ", "),
+                          sdk::wire::kApiVersion);
+    }
+    return *version;
 }
 
 std::vector<uint64_t> version_numbers(std::string_view text) {

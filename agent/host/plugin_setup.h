@@ -16,6 +16,8 @@ std::map<std::string, std::string> plugin_environment(const PluginHostOptions& o
                                                       std::map<std::string, std::string> inherited,
                                                       const std::string& dir);
 sdk::AgentConfig agent_config(const PluginHostOptions& options);
+// Checks a plugin's name and type, and returns the API version to use with it.
+Result<std::string> negotiate_api_version(const sdk::PluginInfo& info);
 // "1.2.3-x" -> {1, 2, 3}; what is no number counts as 0.
 std::vector<uint64_t> version_numbers(std::string_view text);
 

@@ -4,6 +4,8 @@
 
 #include "base/json.h"
 #include "base/strings.h"
+#include "model/plugin_versions.h"
+#include "proto/model/model.pb.h"
 
 namespace drover::agent {
 
@@ -79,6 +81,40 @@ std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<
                                   {"UpdateTime", format_rfc3339(d.updated_at)}};
     }
     return dump_json(doc);
+}
+
+void PluginHost::apply(const DriverStatus& status, model::Node& node) {
+    // What the driver has withdrawn is no attribute of the node any more.
+    if (const auto before = node.drivers().find(status.name); before != node.drivers().end())
+        for (const auto& [key, value] : before->second.attributes()) node.mutable_attributes()->erase(key);
+    model::DriverInfo info;
+    for (const auto& [key, value] : status.attributes) {
+        (*info.mutable_attributes())[key] = value;
+        (*node.mutable_attributes())[key] = value;
+    }
+    info.set_detected(status.detected);
+    info.set_healthy(status.healthy);
+    info.set_health_description(status.description);
+    info.set_update_time(status.updated_at);
+    info.set_task_config_schema(status.task_config_schema);
+    (*node.mutable_drivers())[status.name] = std::move(info);
+    const std::string key = "driver." + status.name;
+    if (status.detected)
+        (*node.mutable_attributes())[key] = "1";
+    else
+        node.mutable_attributes()->erase(key);
+}
+
+void apply_plugin_versions(const PluginVersions& versions, model::Node& node) {
+    constexpr size_t kVersionBytesMax = 128;
+    auto& attributes = *node.mutable_attributes();
+    for (auto it = attributes.begin(); it != attributes.end();)
+        it = model::parse_plugin_version_attribute(it->first) ? attributes.erase(it) : std::next(it);
+    for (const auto& [type, by_name] : versions)
+        for (const auto& [name, version] : by_name)
+            attributes[model::plugin_version_attribute(type, name)] =
+                version.empty() ? std::string(model::kUnknownPluginVersion)
+                                : valid_utf8(version.substr(0, kVersionBytesMax));
 }
 
 }  // namespace drover::agent

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The JSON of /v1/plugins. Pure. Called by plugin_host.cpp.
+// The JSON of /v1/plugins, and the plugins' node attributes. Pure. Called by plugin_host.cpp.
 #pragma once
+#include <map>
 #include <string>
 #include <vector>
 
@@ -15,5 +16,9 @@ std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<
 Status check_driver_enabled(const PluginHostOptions& options, const std::string& name);
 // Returns true if a plugin's failure reason is such an error.
 bool is_disabled_driver(std::string_view reason);
+
+using PluginVersions = std::map<std::string, std::map<std::string, std::string>>;  // by type and name
+// Replaces the node's plugin version attributes.
+void apply_plugin_versions(const PluginVersions& versions, model::Node& node);
 
 }  // namespace drover::agent

@@ -30,6 +30,7 @@
 
 namespace drover::agent {
 
+class ChecksumCheck;
 class PluginSupervisor;
 
 // Under which names of Nomad's the log has what happens to plugins.
@@ -96,6 +97,19 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     const std::string& key() const { return key_; }
     // The plugin's name as far as it can be told before it runs: "exec" for drover-driver-exec.
     std::string log_name() const;
+    // What a plugin of this schema is told of its block; the error names the place in the agent's
+    // configuration.
+    static Result<std::string> encode_config(const std::optional<ConfigSchema>& schema, const Spec& spec);
+
+    // --- for `plugin install`
+    struct Snapshot {
+        Spec spec;
+        bool settled = false;  // the plugin has sent a fingerprint, or has failed
+    };
+    // Blocks until the strand has handled all earlier requests.
+    Snapshot snapshot();
+    // Calls replace(), and clears `settled` until the new process has settled.
+    void replace_and_settle(Spec spec, Done<void> done);
 
  private:
     enum class Retry { Yes, No };
@@ -110,13 +124,14 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     Result<Survivor> find_survivor(const PluginRecord& record);
     void reattach(PluginRecord record);
     void launch();
+    void verify_checksum(const std::shared_ptr<ChecksumCheck>& check);
+    void refuse_file(const Error& error);
+    void start_process();
     bool sweep_directory();  // false: somebody still uses what is left
     Result<Spawned> spawn();
     void on_handshake(const std::string& line);
     void connected(std::shared_ptr<PluginRpc> rpc);
     Status accept_info(const sdk::PluginInfo& info);
-    // What a plugin of this schema is told of its block; the error names the place in the agent's configuration.
-    static Result<std::string> encode_config(const std::optional<ConfigSchema>& schema, const Spec& spec);
     void configure();
     void set_config(std::string msgpack);
     void configured();
@@ -205,5 +220,9 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     PluginStatus status_;
     std::vector<std::shared_ptr<PluginRpc>> closed_;  // connections whose last callbacks may still come
 };
+
+PluginSupervisor::Spec plugin_spec(const PluginHostOptions& options, const FoundPlugin& plugin);
+// Returns the spec that ends whatever runs under this key.
+PluginSupervisor::Spec absent_plugin_spec(const PluginHostOptions& options, const std::string& key);
 
 }  // namespace drover::agent

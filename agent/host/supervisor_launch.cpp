@@ -4,7 +4,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <future>
+
 #include "agent/common/strand.h"
+#include "agent/host/installed_plugins.h"
+#include "agent/host/plugin_setup.h"
 #include "agent/host/plugin_supervisor.h"
 #include "base/clock.h"
 #include "base/files.h"
@@ -19,13 +23,6 @@
 
 namespace drover::agent {
 namespace {
-
-
-// "v0.1.0" and "0.1.0" are the same version.
-bool same_api_version(std::string_view text) {
-    if (starts_with(text, "v")) text.remove_prefix(1);
-    return text == std::string_view(sdk::wire::kApiVersion).substr(1);
-}
 
 // Whether somebody listens on this socket, or on one below this directory.
 bool listened_on(const std::string& dir, const std::string& name) {
@@ -74,6 +71,22 @@ void PluginSupervisor::begin() {
                   {{"plugin", key_}, {"error", record.error().message()}});
     }
     launch();
+}
+
+PluginSupervisor::Snapshot PluginSupervisor::snapshot() {
+    const auto promise = std::make_shared<std::promise<Snapshot>>();
+    auto future = promise->get_future();
+    run_on(strand_, [self = shared_from_this(), promise] {
+        promise->set_value({self->spec_, self->settled_});
+    });
+    return future.get();
+}
+
+void PluginSupervisor::replace_and_settle(Spec spec, Done<void> done) {
+    run_on(strand_, [self = shared_from_this(), spec = std::move(spec), done = std::move(done)]() mutable {
+        self->settled_ = false;
+        self->replace_now(std::move(spec), std::move(done));
+    });
 }
 
 // ---- reattach ----
@@ -177,6 +190,27 @@ void PluginSupervisor::launch() {
         ++status_.launches;
         status_.reattached = false;
     }
+    auto check = ChecksumCheck::of_pin(spec_.file);
+    if (!check) return refuse_file(check.error());
+    verify_checksum(std::make_shared<ChecksumCheck>(std::move(*check)));
+}
+
+void PluginSupervisor::verify_checksum(const std::shared_ptr<ChecksumCheck>& check) {
+    const auto matched = check->step();
+    if (!matched) return refuse_file(matched.error());
+    if (*matched) return start_process();
+    bound([this, check] { verify_checksum(check); })();
+}
+
+// Backs off instead of failing for good, so that no bundled driver of the same name takes over the tasks.
+void PluginSupervisor::refuse_file(const Error& error) {
+    lost(fmt::format(
+        "{} is not the file that was installed: {}. Run `drover plugin install` again, or remove {} "
+        "to manage the file by hand",
+        spec_.file, error.message(), pin_path(spec_.file)));
+}
+
+void PluginSupervisor::start_process() {
     auto spawned = spawn();
     if (!spawned) return lost(spawned.error().message());
     for (const auto& warning : spawned->warnings) log::warn(kDriverLog, warning, {{"plugin", key_}});
@@ -270,28 +304,18 @@ void PluginSupervisor::connected(std::shared_ptr<PluginRpc> rpc) {
 
 // Type, name, versions; claims the driver's name.
 Status PluginSupervisor::accept_info(const sdk::PluginInfo& info) {
-    if (info.name.empty()) return make_error(Code::FailedPrecondition, "the plugin does not tell its name");
-    if (info.type != sdk::PluginType::Driver && info.type != sdk::PluginType::Device) {
-        return make_error(Code::FailedPrecondition, "plugin \"{}\" is of the unknown type {}", info.name,
-                          static_cast<int>(info.type));
-    }
-    const auto version = std::find_if(info.api_versions.begin(), info.api_versions.end(), same_api_version);
-    if (version == info.api_versions.end()) {
-        return make_error(Code::FailedPrecondition, "plugin \"{}\" speaks API version {}, this agent {}",
-                          info.name, info.api_versions.empty() ? "none" : join(info.api_versions, ", "),
-                          sdk::wire::kApiVersion);
-    }
+    DROVER_TRY(const auto version, negotiate_api_version(info));
     const bool driver = info.type == sdk::PluginType::Driver;
     {
         std::lock_guard lock(status_mutex_);
         status_.name = info.name;
         status_.type = driver ? "driver" : "device";
         status_.version = info.version;
-        status_.api_version = *version;
+        status_.api_version = version;
     }
     record_.name = info.name;
     record_.type = driver ? "driver" : "device";
-    record_.api_version = *version;
+    record_.api_version = version;
     if (!driver) {
         DROVER_TRY(devices_, host_.claim_devices(*this, info.name, info.version));
         client_.reset();

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes for the cluster's problems and utilization. Both change without writes, so neither is a blocking
-// query.
+// Routes for the cluster's problems, utilization and plugin versions. None is a blocking query.
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "proto/cluster/health.pb.h"
@@ -21,6 +20,8 @@ void get_utilization(const ExchangePtr& exchange) {
 }
 
 constexpr Route kHealthRoutes[] = {
+    {"GET", "/v1/plugins/versions",
+     rpc<cluster::ListRequest>("ClusterHealth.PluginVersions").returns("versions").without_meta_headers()},
     {"GET", "/v1/problems",
      rpc<cluster::ListRequest>("ClusterHealth.Problems").returns("list").without_meta_headers()},
     {"GET", "/v1/utilization", get_utilization},

@@ -9,6 +9,8 @@
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/volume/csi_commands.h"
+#include "model/json/json.h"
+#include "proto/cluster/health.pb.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -71,9 +73,50 @@ std::string plugins_table(const std::vector<model::Value>& plugins, bool verbose
 
 namespace {
 
+std::string plugin_node_names(const cluster::PluginVersion& version, bool all) {
+    constexpr size_t kShownNodes = 3;
+    std::vector<std::string> names;
+    for (const auto& node : version.nodes())
+        if (all || names.size() < kShownNodes) names.push_back(node.name());
+    const int64_t more = version.node_count() - std::ssize(names);
+    return join(names, ", ") + (more > 0 ? fmt::format(" and {} more", more) : "");
+}
+
+int show_plugin_versions(Invocation& in, api::Client& client) {
+    const auto type = in.text("type");
+    if (!type.empty() && type != "driver" && type != "device")
+        return usage_error(in,
+                           fmt::format("With -versions, -type must be driver or device; found {:?}", type));
+    auto versions = get_list<cluster::PluginVersion>(client, "/v1/plugins/versions");
+    if (!versions) {
+        const Code code = versions.error().code();
+        return fail(in, "Error querying plugin versions: {}{}", versions.error().message(),
+                    code == Code::NotFound || code == Code::Unimplemented
+                        ? "\nThe agent and the servers must run drover 0.3.0 or later. Until then, use "
+                          "'drover node status -verbose' for each node."
+                        : "");
+    }
+    const auto wanted = in.args.empty() ? std::string() : in.args[0];
+    const bool exact = std::ranges::count(*versions, wanted, &cluster::PluginVersion::name) > 0;
+    std::erase_if(*versions, [&](const cluster::PluginVersion& version) {
+        return (!type.empty() && version.type() != type) ||
+               (exact ? version.name() != wanted : !version.name().starts_with(wanted));
+    });
+    if (!wanted.empty() && versions->empty())
+        return fail(in, "No plugin(s) with prefix or ID {} found", quoted(wanted));
+    if (wants_data(in)) return print_data(in, model::json::encode_list(*versions));
+    std::vector<Row> rows = {{"Name", "Type", "Version", "Count", "Nodes"}};
+    for (const auto& version : *versions)
+        rows.push_back({version.name(), version.type(), version.version(),
+                        std::to_string(version.node_count()), plugin_node_names(version, in.on("verbose"))});
+    in.io.line(versions->empty() ? "No plugins" : table(rows));
+    return kExitOk;
+}
+
 int plugin_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
+    if (in.on("versions")) return show_plugin_versions(in, *client);
     const auto type = in.text("type");
     if (type == "csi") return csi_plugin_status(in, *client);
     api::QueryParams query;
@@ -118,10 +161,13 @@ std::vector<Command> plugin_commands() {
         {.name = "plugin status",
          .synopsis = "Shows the status of driver, device or CSI plugins",
          .usage = "[options] [<name>]",
-         .description = "Lists the agent's plugins with their state, launch count and last error. With a "
-                        "name, shows that plugin in detail.",
+         .description =
+             "Lists the agent's plugins with their state, launch count and last error. With a "
+             "name, shows that plugin in detail. With -versions, shows which nodes of the cluster run "
+             "each version.",
          .flags = {{"type", kText, "The plugin type: driver, device or csi."},
                    {"short", kBool, "Show only the summary, even for a single plugin."},
+                   {"versions", kBool, "Group all nodes by the versions of their plugins."},
                    kVerbose,
                    kJson,
                    kTemplate},

@@ -26,3 +26,4 @@ drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 600
 drover_python_test(NAME cluster_waits LABEL e2e SCRIPT waits_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_faults_long LABEL long SCRIPT faults_test.py ARGS --seed 2 --rounds 5 TIMEOUT 3600
   PROCESSORS 2)
+drover_python_test(NAME cluster_plugin_install LABEL e2e SCRIPT plugin_install_test.py TIMEOUT 600)

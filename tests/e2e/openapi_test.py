@@ -382,6 +382,7 @@ class Responses(unittest.TestCase):
         with self.covering("Cluster status, search and events"):
             self.run_web()
             self.get("/v1/", "status/leader", "status/peers", "regions", "problems", "utilization?gpus=true")
+            self.get("/v1/", "plugins/versions")
             self.get("/v1/event/stream?index=1&topic=", "Job", "Allocation", "Evaluation", "Deployment", "Node")
             self.call("GET /v1/operator/migration")
             self.call("PUT /v1/operator/migration/release", {})

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The ClusterHealth service: problems and utilization, filtered by the caller's ACL token.
+// The ClusterHealth service: problems, utilization and plugin versions, filtered by the caller's ACL token.
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/health/isolation_problems.h"
+#include "server-lite/endpoints/health/plugin_versions.h"
 #include "server-lite/endpoints/health/problems.h"
 #include "server-lite/endpoints/health/server_reporter.h"
 #include "server-lite/endpoints/health/utilization.h"
@@ -108,6 +109,17 @@ class HealthService {
         return response;
     }
 
+    Result<cluster::PluginVersionsResponse> plugin_versions(const cluster::ListRequest& request) const {
+        DROVER_TRY(const auto scope, endpoints_.list_filter(request.query(), "read-job"));
+        // As in Node.List, this covers all node pools: their rules protect a pool's settings, not its nodes.
+        if (!may(scope, "node:read")) return permission_denied();
+        const auto state = replica_.store.snapshot();
+        std::vector<const model::Node*> nodes;
+        state->nodes.scan_prefix("",
+                                 [&](std::string_view, const NodePtr& node) { nodes.push_back(node.get()); });
+        return group_plugin_versions(std::move(nodes));
+    }
+
  private:
     static bool may(const ListFilter& scope, std::string_view capability) {
         const auto required = acl::RequiredCapability::parse(capability);
@@ -151,6 +163,9 @@ void register_health_endpoints(Endpoints& e, ServerReporter& reporter,
     e.handle<cluster::UtilizationRequest, cluster::UtilizationResponse>(
         {"ClusterHealth.Utilization", RunOn::ReadPool},
         [&service](auto request, auto done) { done(service.utilization(*request)); });
+    e.handle<cluster::ListRequest, cluster::PluginVersionsResponse>(
+        {"ClusterHealth.PluginVersions", RunOn::ReadPool},
+        [&service](auto request, auto done) { done(service.plugin_versions(*request)); });
 }
 
 }  // namespace drover::server
