@@ -99,7 +99,7 @@ class OnACluster(unittest.TestCase):
         self.assertNotIn("Failed Restoring Task", events)
 
         server = self.cluster.leader()
-        self.assertIn("Permission denied", server.cli("plugin", "status", "-versions", token="", ok=False).stderr)
+        self.assertIn("Permission denied", server.cli("plugin", "status", "-versions", "-token=", ok=False).stderr)
         self.assertIn("runs no client", server.machine.error(self.command(good)))
 
 
