@@ -18,6 +18,7 @@
 #include "agent/common/host_id.h"
 #include "agent/common/shutdown_limits.h"
 #include "agent/common/strand.h"
+#include "agent/devices/device_claims.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -117,6 +118,7 @@ class ClientAgent::Impl {
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
     std::vector<std::thread> threads_;
     std::unique_ptr<PluginHost> host_;
+    std::shared_ptr<DeviceClaims> device_claims_;
     std::unique_ptr<DeviceManager> devices_;
     std::unique_ptr<OpenCall> driver_changes_;
     std::unique_ptr<OpenCall> device_changes_;
@@ -223,7 +225,8 @@ Status ClientAgent::Impl::start() {
                       .client = client_,
                       .region = options_.config->region(),
                       .boot_id = boot_id_,
-                      .logd_binary = options_.libexec_dir + "/drover-logd"});
+                      .logd_binary = options_.libexec_dir + "/drover-logd",
+                      .device_claims = device_claims_.get()});
     registry_ = std::make_unique<AllocRegistry>(*runner_deps_, collect_rules(client_),
                                                 [this](std::unique_ptr<model::Allocation> update) {
                                                     metrics_->reported(*update);
@@ -237,6 +240,7 @@ Status ClientAgent::Impl::start() {
         with_data_root({client_.state_dir(), client_.alloc_dir()}, *options_.config), *registry_,
         [this] { change_node([this](model::Node& own) { disks_->apply(own); }); });
     make_link();
+    device_claims_->load(store_->take_device_claims(), known);
     make_service();
     task_events_ = host_->on_task_event([this](const auto& event) { registry_->driver_event(event); });
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
@@ -278,7 +282,11 @@ Status ClientAgent::Impl::start_host() {
     host.topology = std::shared_ptr<const model::NodeTopology>(
         options_.node, &options_.node->node_resources().processors().topology());
     DROVER_TRY(host_, PluginHost::start(std::move(host), io_));
-    devices_ = std::make_unique<DeviceManager>([this] { return host_->devices(); });
+    const auto sources = [this] { return host_->devices(); };
+    device_claims_ = std::make_shared<DeviceClaims>(io_, *store_, sources, boot_id_, [this] {
+        change_node([this](model::Node& node) { devices_->apply(node); });
+    });
+    devices_ = std::make_unique<DeviceManager>(sources, *device_claims_);
     return {};
 }
 
@@ -335,6 +343,7 @@ void ClientAgent::Impl::make_link() {
     callbacks.report = [this, usage = std::make_shared<UsageReporter>(core_mhz(*node()))](auto& report) {
         restores_->refresh();
         report = usage->sample(devices_->stats(), mono_now());
+        device_claims_->report(report);
         disks_->report(report);
         if (options_.report_certificates) options_.report_certificates(report);
     };
@@ -435,6 +444,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     }
     if (services_ && kind != StopKind::Orderly) services_->settle(kFlushNs);
     if (integrations_ && kind == StopKind::Dev) integrations_->tokens()->end_all(kFlushNs);
+    if (device_claims_) device_claims_->stop(kind == StopKind::Orderly ? 0 : kFlushNs);
     if (link_) link_->stop();
     if (registry_) registry_->detach_all();
     driver_changes_.reset();

@@ -3,6 +3,7 @@
 
 #include "agent/common/plugin_calls.h"
 #include "agent/task/hooks/adoption_hook.h"
+#include "agent/task/hooks/device_claim_hook.h"
 #include "agent/task/hooks/log_output_hook.h"
 #include "agent/task/shared_cores.h"
 #include "agent/task/start_limiter.h"
@@ -27,6 +28,9 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
         {.name = "env", .run = env_hook, .again_to_recover = true},
         {.name = "validate", .run = validate_hook, .failure = HookFailure::Validation},
         {.name = "adoption", .make = inject(make_adoption_hook, std::ref(agent.end_pool))},
+        {.name = "device_claim",
+         .make = inject(make_device_claim_hook, agent.device_claims),
+         .awaits = "the task's devices to be prepared"},
         {.name = "task_dir", .run = task_dir_hook, .awaits = "the task's directory, volumes and devices"},
         {.name = "api_socket", .run = inject(api_socket_hook, std::ref(agent.sockets))},
         {.name = "isolation", .run = isolation_hook},

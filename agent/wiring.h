@@ -8,6 +8,8 @@
 
 namespace drover::agent {
 
+class DeviceClaims;
+
 // All members are required. The referenced objects must outlive the runners.
 struct AgentComponents {
     boost::asio::io_context& io;
@@ -32,6 +34,7 @@ struct AgentComponents {
     const agentconfig::Client& client;
     std::string region, boot_id;
     std::string logd_binary = {};  // needed only for tasks with `logs.output`
+    DeviceClaims* device_claims = nullptr;  // without it, devices are neither prepared nor released
 };
 
 // Builds the dependencies of the allocation runners. The result must be destroyed before `agent.io`.

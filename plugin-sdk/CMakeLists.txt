@@ -8,6 +8,7 @@ drover_room(NAME sdk_wire ROOM plugin-sdk DEPS base LIBS drover_plugin_proto
     wire/device_wire.cpp
     wire/driver_wire.cpp
     wire/hclspec_wire.cpp
+    wire/lenient_parse.cpp
     wire/msgpack.cpp
     wire/stats_wire.cpp
     wire/status_wire.cpp
@@ -66,6 +67,7 @@ drover_test(NAME sdk_wire DEPS sdk_wire
     values/config_test.cpp
     wire/device_wire_test.cpp
     wire/driver_wire_test.cpp
+    wire/lenient_parse_test.cpp
     wire/msgpack_test.cpp
 )
 drover_test(NAME sdk_process_driver DEPS plugin-sdk cgroup base
@@ -81,6 +83,7 @@ drover_test(NAME sdk_server DEPS plugin-sdk
     server/work_lane_test.cpp
 )
 drover_fuzz(NAME sdk_msgpack SRCS wire/msgpack_fuzz.cpp DEPS sdk_wire)
+drover_fuzz(NAME sdk_lenient_parse SRCS wire/lenient_parse_fuzz.cpp DEPS sdk_wire)
 drover_fuzz(NAME sdk_hclspec SRCS wire/hclspec_fuzz.cpp DEPS sdk_wire)
 
 # For authors: one archive of all that a plugin links, its headers, and find_package(DroverPluginSDK).

@@ -109,7 +109,8 @@ drover_protos(TARGET drover_proto
 )
 target_link_libraries(drover_proto PUBLIC drover_proto_core)
 
-drover_protos(TARGET drover_proto_client FILES proto/client/csi.proto proto/client/secrets.proto proto/client/state.proto)
+drover_protos(TARGET drover_proto_client FILES proto/client/csi.proto proto/client/devices.proto proto/client/secrets.proto
+  proto/client/state.proto)
 target_link_libraries(drover_proto_client PUBLIC drover_proto)
 add_dependencies(drover_proto_client drover_proto)
 

@@ -1,4 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_devices ROOM agent PCH FULL SRCS device_manager.cpp DEPS base proto)
+drover_room(NAME agent_devices ROOM agent PCH FULL DEPS base proto SUBS agent_store LIBS drover_proto_client
+  SRCS
+    device_claims.cpp
+    device_lookup.cpp
+    device_manager.cpp
+)
 target_include_directories(drover_agent_devices PUBLIC ${CMAKE_SOURCE_DIR}/plugin-sdk/include)
-drover_test(NAME agent_devices PCH FULL SRCS device_manager_test.cpp DEPS agent_devices)
+drover_test(NAME agent_devices PCH FULL DEPS agent_devices
+  SRCS
+    device_claims_test.cpp
+    device_manager_test.cpp
+)

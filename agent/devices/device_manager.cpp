@@ -8,6 +8,7 @@
 #include <thread>
 #include <tuple>
 
+#include "agent/devices/device_claims.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -127,18 +128,6 @@ bool has_device(const sdk::DeviceGroup& group, const std::string& id) {
     return std::ranges::count(group.devices, id, &sdk::Device::id) > 0;
 }
 
-// Returns true if `group` provides the allocated devices. It may have been renamed since they were allocated,
-// for example because a card of another size was added.
-bool provides(const sdk::DeviceGroup& group, const model::AllocatedDeviceResource& given) {
-    if (given.vendor() != group.vendor || given.type() != group.type) return false;
-    return given.name() == group.name || (!given.cards().empty() && !given.device_ids().empty() &&
-                                          std::ranges::any_of(group.devices, [&](const sdk::Device& device) {
-                                              return device.id == given.device_ids(0) &&
-                                                     !device.pci_bus_id.empty() &&
-                                                     device.pci_bus_id == given.cards(0);
-                                          }));
-}
-
 // Starts an asynchronous plugin call and waits for its result.
 template <class T, class Start>
 Result<T> call_plugin(const Start& start) {
@@ -166,6 +155,10 @@ void set_nvlink_domain(model::Node& node) {
 DeviceManager::DeviceManager(Sources sources, int64_t reserve_wait_ns)
     : sources_(std::move(sources)), reserve_wait_ns_(reserve_wait_ns) {}
 
+DeviceManager::DeviceManager(Sources sources, DeviceClaims& claims) : DeviceManager(std::move(sources)) {
+    claims_ = &claims;
+}
+
 void DeviceManager::apply(model::Node& node) const {
     std::map<std::tuple<std::string, std::string, std::string>, sdk::DeviceGroup> all;
     for (const auto& source : sources_()) {
@@ -183,6 +176,7 @@ void DeviceManager::apply(model::Node& node) const {
     for (const auto& [key, group] : all)
         *devices.Add() = to_model(group, node.node_resources().processors().topology());
     set_nvlink_domain(node);
+    if (claims_) claims_->apply(node);
 }
 
 std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) const {
@@ -210,20 +204,11 @@ std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) 
     return "";
 }
 
-std::shared_ptr<DeviceSource> DeviceManager::source_of(const model::AllocatedDeviceResource& wanted) const {
-    for (auto& source : sources_()) {
-        for (const auto& group : source->groups()) {
-            if (provides(group, wanted)) return source;
-        }
-    }
-    return nullptr;
-}
-
 Result<sdk::DeviceReservation> DeviceManager::reserve(const model::AllocatedDeviceResource& wanted) const {
     const int64_t until = mono_now() + reserve_wait_ns_;
     for (;;) {
         Error last(Code::NotFound, "no device plugin of this node has them", Retry::Yes);
-        if (auto source = source_of(wanted)) {
+        if (auto source = find_device_source(sources_, wanted)) {
             auto reserved = call_plugin<sdk::DeviceReservation>([&](auto done) {
                 source->reserve({wanted.device_ids().begin(), wanted.device_ids().end()},
                                 {wanted.share(), wanted.memory_mb()}, std::move(done));
@@ -237,16 +222,21 @@ Result<sdk::DeviceReservation> DeviceManager::reserve(const model::AllocatedDevi
 }
 
 Status DeviceManager::clear_fault(const std::string& device_id) const {
+    const bool abandoned = claims_ && claims_->abandon(device_id);
     for (const auto& source : sources_()) {
         if (std::ranges::none_of(source->groups(),
                                  [&](const auto& group) { return has_device(group, device_id); }))
             continue;
         auto cleared = call_plugin<void>([&](auto done) { source->clear_fault(device_id, std::move(done)); });
-        if (cleared || cleared.error().code() != Code::Unimplemented) return cleared;
+        if (cleared) return {};
+        const bool unsupported = cleared.error().code() == Code::Unimplemented;
+        if (abandoned && (unsupported || plugin_down(cleared.error()))) return {};
+        if (!unsupported) return cleared;
         return make_error(Code::FailedPrecondition,
                           "plugin {:?} does not record faults; it reports the current health of {}",
                           source->name(), device_id);
     }
+    if (abandoned) return {};
     return make_error(Code::NotFound,
                       "the node has no device {:?}; `drover node status -verbose` lists the IDs", device_id);
 }

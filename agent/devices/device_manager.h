@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/host/device.h"
+#include "agent/devices/device_lookup.h"
 #include "base/result.h"
 
 namespace drover::model {
@@ -22,10 +22,14 @@ class Node;
 
 namespace drover::agent {
 
+class DeviceClaims;
+
 class DeviceManager {
  public:
-    using Sources = std::function<std::vector<std::shared_ptr<DeviceSource>>()>;
+    using Sources = DeviceSources;
     explicit DeviceManager(Sources sources, int64_t reserve_wait_ns = 5'000'000'000);
+    // Also shows and clears the failed releases of `claims`.
+    DeviceManager(Sources sources, DeviceClaims& claims);
 
     // Replaces NodeResources.Devices: groups in the order vendor, type, name, each with its instances, attributes,
     // health and locality. Of two plugins with the same group the first by name counts, and the log says so.
@@ -39,7 +43,7 @@ class DeviceManager {
     // anew. Empty when it can, and while nobody knows: the death of a plugin is no reason to end a task.
     std::string trouble(const model::AllocatedDeviceResource& given) const;
 
-    // Asks the device's plugin to forget a recorded fault, and waits for its response.
+    // Abandons the device's failed releases, asks its plugin to forget a recorded fault, and waits for that.
     Status clear_fault(const std::string& device_id) const;
 
     // The newest figures of all devices, and of those given to a task. Of a shared one the summary is what
@@ -50,10 +54,9 @@ class DeviceManager {
         const std::string& task) const;
 
  private:
-    std::shared_ptr<DeviceSource> source_of(const model::AllocatedDeviceResource& wanted) const;
-
     const Sources sources_;
     const int64_t reserve_wait_ns_;
+    DeviceClaims* claims_ = nullptr;
 };
 
 }  // namespace drover::agent

@@ -33,6 +33,10 @@ class FakeSource : public DeviceSource {
         return {group};
     }
     void clear_fault(const std::string&, Done<void> done) override { done(Error(Code::Unimplemented, "")); }
+    bool is_running() const override { return true; }
+    bool may_prepare() const override { return false; }
+    void prepare(const sdk::DeviceClaim&, Done<void> done) override { done(Error(Code::Unimplemented, "")); }
+    void release(const sdk::DeviceClaim&, Done<void> done) override { done(Error(Code::Unimplemented, "")); }
     void reserve(std::vector<std::string> ids, sdk::DeviceShare, Done<sdk::DeviceReservation> done) override {
         if (down-- > 0) return done(Error(Code::Unavailable, "not running", Retry::Yes));
         if (!error.empty()) return done(Error(Code::Internal, error));

@@ -39,6 +39,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
     plugin_host.cpp
     plugin_process.cpp
     plugin_rpc.cpp
+    plugin_rpc_decode.cpp
     plugin_rpc_device.cpp
     plugin_setup.cpp
     plugin_status.cpp
@@ -57,6 +58,7 @@ drover_test(NAME agent_host PCH FULL TIMEOUT 600 DEPS agent_host
     host_replace_test.cpp
     host_test.cpp
     plugin_process_test.cpp
+    plugin_rpc_test.cpp
     recover_queue_test.cpp
 )
 add_dependencies(agent_host_test drover-driver-mock drover-device-mock)

@@ -26,12 +26,19 @@ class DeviceSource {
     virtual std::vector<sdk::DeviceGroup> reported() const { return groups(); }
     // The newest figures of those devices; a group is absent until the plugin has sent some.
     virtual std::vector<sdk::DeviceGroupStats> stats() const = 0;
-    // What a task needs to use exactly these devices. Errors: the plugin's own; Unavailable (Retry::Yes) when it is
-    // not running now. A reservation is nothing that has to be given back.
+    // What a task needs to use exactly these devices. Errors: the plugin's own; Unavailable (Retry::Yes) when
+    // it is not running now.
     virtual void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
                          Done<sdk::DeviceReservation> done) = 0;
     // Asks the plugin to forget a recorded fault. Unimplemented if it records none.
     virtual void clear_fault(const std::string& device_id, Done<void> done) = 0;
+
+    virtual bool is_running() const = 0;
+    // Returns false once the plugin's current process has answered prepare() with Unimplemented.
+    virtual bool may_prepare() const = 0;
+    // These fail like reserve(). They cannot be cancelled, since a release must not overtake its prepare.
+    virtual void prepare(const sdk::DeviceClaim& claim, Done<void> done) = 0;
+    virtual void release(const sdk::DeviceClaim& claim, Done<void> done) = 0;
 };
 
 }  // namespace drover::agent

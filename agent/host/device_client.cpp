@@ -16,6 +16,7 @@ DeviceClient::DeviceClient(std::string name, boost::asio::io_context& io, std::f
 void DeviceClient::attach(std::shared_ptr<PluginRpc> rpc) {
     std::lock_guard lock(mutex_);
     live_ = std::move(rpc);
+    may_prepare_ = std::make_shared<std::atomic<bool>>(true);
 }
 
 void DeviceClient::detach(const PluginRpc& rpc) {
@@ -96,6 +97,31 @@ void DeviceClient::reserve(std::vector<std::string> device_ids, sdk::DeviceShare
 
 void DeviceClient::clear_fault(const std::string& device_id, Done<void> done) {
     if (const auto rpc = connection(done)) rpc->device_clear_fault(device_id, std::move(done));
+}
+
+bool DeviceClient::is_running() const {
+    const std::lock_guard lock(mutex_);
+    return live_ != nullptr;
+}
+
+bool DeviceClient::may_prepare() const {
+    const std::lock_guard lock(mutex_);
+    return *may_prepare_;
+}
+
+void DeviceClient::prepare(const sdk::DeviceClaim& claim, Done<void> done) {
+    std::unique_lock lock(mutex_);
+    const auto may_prepare = may_prepare_;  // read first, so that it is never newer than the connection
+    lock.unlock();
+    if (const auto rpc = connection(done))
+        rpc->device_prepare(claim, [may_prepare, done = std::move(done)](Status status) {
+            if (!status && status.error().code() == Code::Unimplemented) *may_prepare = false;
+            done(std::move(status));
+        });
+}
+
+void DeviceClient::release(const sdk::DeviceClaim& claim, Done<void> done) {
+    if (const auto rpc = connection(done)) rpc->device_release(claim, std::move(done));
 }
 
 }  // namespace drover::agent

@@ -4,6 +4,7 @@
 //
 // Threads: any. A mutex guards the few fields; no callback is made while it is held.
 #pragma once
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -38,6 +39,10 @@ class DeviceClient : public DeviceSource {
     void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
                  Done<sdk::DeviceReservation> done) override;
     void clear_fault(const std::string& device_id, Done<void> done) override;
+    bool is_running() const override;
+    bool may_prepare() const override;
+    void prepare(const sdk::DeviceClaim& claim, Done<void> done) override;
+    void release(const sdk::DeviceClaim& claim, Done<void> done) override;
 
  private:
     using GroupKey = std::tuple<std::string, std::string, std::string>;
@@ -52,6 +57,8 @@ class DeviceClient : public DeviceSource {
 
     mutable std::mutex mutex_;
     std::shared_ptr<PluginRpc> live_;
+    // Of the latest connection, and shared with its calls.
+    std::shared_ptr<std::atomic<bool>> may_prepare_ = std::make_shared<std::atomic<bool>>(true);
     std::vector<sdk::DeviceGroup> groups_, reported_;
     std::map<GroupKey, sdk::DeviceGroupStats> stats_;
 };

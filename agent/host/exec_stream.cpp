@@ -13,6 +13,8 @@ using Response = driverpb::ExecTaskStreamingResponse;
 using ReadDone = std::function<void(Result<ports::ExecOutput>)>;
 using WriteDone = std::function<void(Status)>;
 
+constexpr std::string_view kExecMethod = "ExecTaskStreaming";
+
 ports::ExecOutput from_response(const Response& in) {
     ports::ExecOutput out;
     out.stdout_bytes = in.stdout().data();
@@ -39,8 +41,7 @@ Request to_request(ports::ExecInput in) {
 
 // The stream, alive until gRPC is done with it. gRPC's hold is kept from the start until no read will be
 // begun any more, which is what allows reads and writes from outside of its callbacks.
-class ExecReactor final : public grpc::ClientBidiReactor<Request, Response>,
-                          public std::enable_shared_from_this<ExecReactor> {
+class ExecReactor final : public RawStream, public std::enable_shared_from_this<ExecReactor> {
  public:
     explicit ExecReactor(std::shared_ptr<PluginRpc::Impl> impl) : impl_(std::move(impl)) {}
 
@@ -56,7 +57,8 @@ class ExecReactor final : public grpc::ClientBidiReactor<Request, Response>,
         request_.mutable_setup()->set_tty(exec.tty);
         self_ = shared_from_this();
         writing_ = true;
-        impl_->driver->async()->ExecTaskStreaming(&context_, this);
+        impl_->stub.PrepareBidiStreamingCall(&context_, method_path(*Response::descriptor(), kExecMethod), {},
+                                             this);
         AddHold();
         StartWrite(&request_);
         StartCall();
@@ -93,23 +95,28 @@ class ExecReactor final : public grpc::ClientBidiReactor<Request, Response>,
             std::lock_guard lock(mutex_);
             if (ended_) return;
             over_ = true;
-            if (cause == Cause::User) cancelled_ = true;
+            if (cause == Cause::User) cancelled_ = Error(Code::Cancelled, "the exec session was cancelled");
             context_.TryCancel();
         }
         release();
     }
 
     void OnReadDone(bool ok) override {
+        Response response;
+        const Status decoded = ok ? impl_->decode(response_, kExecMethod, response) : Status();
         ReadDone done;
         {
             std::lock_guard lock(mutex_);
-            if (ok)
+            if (!decoded)
+                cancelled_ = decoded.error();
+            else if (ok)
                 done = std::exchange(read_done_, nullptr);
             else
                 over_ = true;
         }
+        if (!decoded) return cancel(Cause::Connection);
         if (!ok) return release();
-        if (done) done(from_response(response_));
+        if (done) done(from_response(response));
     }
 
     void OnWriteDone(bool ok) override {
@@ -153,9 +160,9 @@ class ExecReactor final : public grpc::ClientBidiReactor<Request, Response>,
     Error outcome(const grpc::Status& status) {
         {
             std::lock_guard lock(mutex_);
-            if (cancelled_) return Error(Code::Cancelled, "the exec session was cancelled");
+            if (cancelled_) return *cancelled_;
         }
-        return status.ok() ? gone() : impl_->failed(status, "ExecTaskStreaming");
+        return status.ok() ? gone() : impl_->failed(status, kExecMethod);
     }
     void release() {
         if (!released_.exchange(true)) RemoveHold();
@@ -174,13 +181,13 @@ class ExecReactor final : public grpc::ClientBidiReactor<Request, Response>,
     // Callers and gRPC's threads meet here; held for a few assignments, never while a callback is made.
     std::mutex mutex_;
     Request request_;
-    Response response_;
+    grpc::ByteBuffer response_;
     std::optional<Request> next_;
     ReadDone read_done_;
     WriteDone write_done_;
     bool writing_ = false;
     bool over_ = false;  // nothing is begun any more
-    bool cancelled_ = false;
+    std::optional<Error> cancelled_;  // why this end cancelled the stream
     std::optional<Error> ended_;
 };
 

@@ -32,6 +32,8 @@ struct HostLimits {
     int64_t fingerprint_retry_max_ns = 2 * kMinute;
 };
 
+constexpr int64_t kDeviceClaimCallNs = 10 * kMinute;  // Prepare and Release
+
 constexpr size_t kHandshakeBytesMax = 8 << 10;  // the handshake line
 constexpr size_t kLogLineBytesMax = 64 << 10;   // longer lines of a plugin's stderr are logged in pieces
 constexpr int kPluginPipeBytes = 1 << 20;       // what a plugin can log while no agent reads

@@ -9,6 +9,7 @@
 
 #include "agent/host/limits.h"
 #include "base/process_exit.h"
+#include "base/strings.h"
 #include "plugin-sdk/process/crash_format.h"
 
 namespace drover::agent {
@@ -144,7 +145,7 @@ void PluginProcess::tell_exit() {
     if (!stderr_log_.crash().signal.empty())
         reason = stderr_log_.crash().summary();
     else if (!tail.empty())
-        reason += fmt::format(" (last output: {})", tail);
+        reason += fmt::format(" (last output: {})", valid_utf8(tail));
     boost::system::error_code ignored;
     pidfd_.close(ignored);
     if (auto exited = std::exchange(on_exited_, nullptr)) exited(std::move(reason));

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The generated stubs of Nomad's plugin protocol behind PluginRpc: reactors here only convert and hand on.
-// Beside exec_stream.cpp the one file of the agent that sees gRPC's client classes of the plugin protocol.
+// PluginRpc's connection, and the calls that all plugins or all drivers have.
 #include "agent/host/plugin_rpc.h"
 
 #include <fcntl.h>
@@ -128,16 +127,19 @@ bool PluginRpc::idle() const {
 // ---- every plugin ----
 
 void PluginRpc::plugin_info(int64_t deadline_ns, Done<sdk::PluginInfo> done) {
-    impl_->unary<basepb::PluginInfoResponse>(
-        "PluginInfo", deadline_ns, basepb::PluginInfoRequest(),
-        [s = impl_->base.get()](auto... a) { s->async()->PluginInfo(a...); },
-        converted<basepb::PluginInfoResponse>(done));
+    impl_->unary<basepb::PluginInfoResponse>("PluginInfo", deadline_ns, basepb::PluginInfoRequest(),
+                                             [done, impl = impl_](Result<basepb::PluginInfoResponse> r) {
+                                                 if (!r) return done(std::move(r).error());
+                                                 std::unique_lock lock(impl->mutex);
+                                                 impl->plugin_name = r->name();
+                                                 lock.unlock();
+                                                 done(wire::from_proto(*r));
+                                             });
 }
 
 void PluginRpc::config_schema(Done<std::optional<ConfigSchema>> done) {
     impl_->unary<basepb::ConfigSchemaResponse>(
         "ConfigSchema", impl_->limits.call_ns, basepb::ConfigSchemaRequest(),
-        [s = impl_->base.get()](auto... a) { s->async()->ConfigSchema(a...); },
         [done](Result<basepb::ConfigSchemaResponse> r) {
             if (!r) return done(std::move(r).error());
             if (!r->has_spec() || r->spec().block_case() == wire::hclspecpb::Spec::BLOCK_NOT_SET) {
@@ -155,46 +157,37 @@ void PluginRpc::set_config(std::string msgpack, const sdk::AgentConfig& agent, s
     request.set_msgpack_config(std::move(msgpack));
     request.set_plugin_api_version(std::move(api_version));
     wire::to_proto(agent, request.mutable_nomad_config());
-    impl_->unary<basepb::SetConfigResponse>(
-        "SetConfig", impl_->limits.call_ns, std::move(request),
-        [s = impl_->base.get()](auto... a) { s->async()->SetConfig(a...); },
-        finished<basepb::SetConfigResponse>(done));
+    impl_->unary<basepb::SetConfigResponse>("SetConfig", impl_->limits.call_ns, std::move(request),
+                                            finished<basepb::SetConfigResponse>(done));
 }
 
 void PluginRpc::shutdown(Done<void> done) {
-    impl_->unary<plugin::Empty>(
-        "Shutdown", impl_->limits.shutdown_ns, plugin::Empty(),
-        [s = impl_->controller.get()](auto... a) { s->async()->Shutdown(a...); },
-        finished<plugin::Empty>(done));
+    impl_->unary<plugin::Empty>("Shutdown", impl_->limits.shutdown_ns, plugin::Empty(),
+                                finished<plugin::Empty>(done));
 }
 
 std::unique_ptr<OpenCall> PluginRpc::stdio(std::function<void(const std::string&)> text, Done<void> ended) {
     return impl_->stream<plugin::StdioData>(
-        "StreamStdio", google::protobuf::Empty(),
-        [s = impl_->stdio.get()](auto... a) { s->async()->StreamStdio(a...); },
-        [text](const plugin::StdioData& m) { text(m.data()); }, std::move(ended));
+        "StreamStdio", google::protobuf::Empty(), [text](const plugin::StdioData& m) { text(m.data()); },
+        std::move(ended));
 }
 
 // ---- drivers ----
 
 void PluginRpc::driver_init(Done<void> done) {
-    impl_->unary<driverpb::InitResponse>(
-        "Init", impl_->limits.call_ns, driverpb::InitRequest(),
-        [s = impl_->driver.get()](auto... a) { s->async()->Init(a...); },
-        finished<driverpb::InitResponse>(tolerate_missing(std::move(done))));
+    impl_->unary<driverpb::InitResponse>("Init", impl_->limits.call_ns, driverpb::InitRequest(),
+                                         finished<driverpb::InitResponse>(tolerate_missing(std::move(done))));
 }
 
 void PluginRpc::driver_shutdown(Done<void> done) {
     impl_->unary<driverpb::ShutdownResponse>(
         "Driver.Shutdown", impl_->limits.shutdown_ns, driverpb::ShutdownRequest(),
-        [s = impl_->driver.get()](auto... a) { s->async()->Shutdown(a...); },
         finished<driverpb::ShutdownResponse>(tolerate_missing(std::move(done))));
 }
 
 void PluginRpc::task_config_schema(Done<ConfigSchema> done) {
     impl_->unary<driverpb::TaskConfigSchemaResponse>(
         "TaskConfigSchema", impl_->limits.call_ns, driverpb::TaskConfigSchemaRequest(),
-        [s = impl_->driver.get()](auto... a) { s->async()->TaskConfigSchema(a...); },
         [done](Result<driverpb::TaskConfigSchemaResponse> r) {
             if (!r) return done(std::move(r).error());
             done(ConfigSchema::compile(r->spec()).context("the schema of the driver's task config"));
@@ -204,7 +197,6 @@ void PluginRpc::task_config_schema(Done<ConfigSchema> done) {
 void PluginRpc::capabilities(Done<sdk::Capabilities> done) {
     impl_->unary<driverpb::CapabilitiesResponse>(
         "Capabilities", impl_->limits.call_ns, driverpb::CapabilitiesRequest(),
-        [s = impl_->driver.get()](auto... a) { s->async()->Capabilities(a...); },
         [done, impl = impl_](Result<driverpb::CapabilitiesResponse> r) {
             if (!r) return done(std::move(r).error());
             impl->remote_tasks = has_remote_tasks(r->capabilities());
@@ -218,7 +210,6 @@ std::unique_ptr<OpenCall> PluginRpc::fingerprint(std::function<void(sdk::Fingerp
                                                  Done<void> ended) {
     return impl_->stream<driverpb::FingerprintResponse>(
         "Fingerprint", driverpb::FingerprintRequest(),
-        [s = impl_->driver.get()](auto... a) { s->async()->Fingerprint(a...); },
         [message](const driverpb::FingerprintResponse& m) { message(wire::from_proto(m)); },
         std::move(ended));
 }
@@ -227,7 +218,6 @@ std::unique_ptr<OpenCall> PluginRpc::task_events(std::function<void(sdk::TaskEve
                                                  Done<void> ended) {
     return impl_->stream<driverpb::DriverTaskEvent>(
         "TaskEvents", driverpb::TaskEventsRequest(),
-        [s = impl_->driver.get()](auto... a) { s->async()->TaskEvents(a...); },
         [message](const driverpb::DriverTaskEvent& m) { message(wire::from_proto(m)); }, std::move(ended));
 }
 
@@ -236,10 +226,8 @@ std::unique_ptr<OpenCall> PluginRpc::task_events(std::function<void(sdk::TaskEve
 void PluginRpc::start_task(const sdk::TaskConfig& config, Done<sdk::StartedTask> done) {
     driverpb::StartTaskRequest request;
     wire::to_proto(config, request.mutable_task());
-    impl_->unary<driverpb::StartTaskResponse>(
-        "StartTask", 0, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->StartTask(a...); },
-        converted<driverpb::StartTaskResponse>(done));
+    impl_->unary<driverpb::StartTaskResponse>("StartTask", 0, std::move(request),
+                                              converted<driverpb::StartTaskResponse>(done));
 }
 
 // Without a deadline, since a layer may hold millions of files.
@@ -247,31 +235,25 @@ void PluginRpc::task_disk_usage(const std::string& task_id, Done<uint64_t> done)
     using Response = driverpb::TaskDiskUsageResponse;
     driverpb::TaskDiskUsageRequest request;
     request.set_task_id(task_id);
-    impl_->unary<Response>(
-        "TaskDiskUsage", 0, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->TaskDiskUsage(a...); },
-        [done = std::move(done)](Result<Response> response) {
-            response ? done(response->bytes()) : done(std::move(response).error());
-        });
+    impl_->unary<Response>("TaskDiskUsage", 0, std::move(request),
+                           [done = std::move(done)](Result<Response> response) {
+                               response ? done(response->bytes()) : done(std::move(response).error());
+                           });
 }
 
 void PluginRpc::prefetch_task(const sdk::TaskConfig& config, Done<void> done) {
     driverpb::PrefetchTaskRequest request;
     wire::to_proto(config, request.mutable_task());
-    impl_->unary<driverpb::PrefetchTaskResponse>(
-        "PrefetchTask", 0, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->PrefetchTask(a...); },
-        finished<driverpb::PrefetchTaskResponse>(std::move(done)));
+    impl_->unary<driverpb::PrefetchTaskResponse>("PrefetchTask", 0, std::move(request),
+                                                 finished<driverpb::PrefetchTaskResponse>(std::move(done)));
 }
 
 void PluginRpc::recover_task(const sdk::TaskHandle& handle, Done<void> done) {
     driverpb::RecoverTaskRequest request;
     request.set_task_id(handle.config.id);
     wire::to_proto(handle, request.mutable_handle());
-    impl_->unary<driverpb::RecoverTaskResponse>(
-        "RecoverTask", impl_->limits.call_ns, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->RecoverTask(a...); },
-        finished<driverpb::RecoverTaskResponse>(done));
+    impl_->unary<driverpb::RecoverTaskResponse>("RecoverTask", impl_->limits.call_ns, std::move(request),
+                                                finished<driverpb::RecoverTaskResponse>(done));
 }
 
 std::unique_ptr<OpenCall> PluginRpc::wait_task(const std::string& task_id, Done<sdk::ExitResult> done) {
@@ -279,12 +261,11 @@ std::unique_ptr<OpenCall> PluginRpc::wait_task(const std::string& task_id, Done<
     request.set_task_id(task_id);
     auto gate = std::make_shared<std::atomic<bool>>(false);
     auto context = impl_->unary<driverpb::WaitTaskResponse>(
-        "WaitTask", 0, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->WaitTask(a...); },
-        [done, gate, impl = impl_](Result<driverpb::WaitTaskResponse> r) {
+        "WaitTask", 0, std::move(request), [done, gate, impl = impl_](Result<driverpb::WaitTaskResponse> r) {
             if (gate->load()) return;
             // Of a plugin that is being shut down neither the one nor the other is the task's end.
-            if (r && impl->is_ending()) return done(make_error(Code::Aborted, "plugin was shut down during WaitTask"));
+            if (r && impl->is_ending())
+                return done(make_error(Code::Aborted, "plugin was shut down during WaitTask"));
             if (r) return done(wire::from_proto(*r));
             if (plugin_lost(r.error())) return done(std::move(r).error());
             // A task's end, unless it is the plugin's: some end their waits before they go.
@@ -302,49 +283,39 @@ void PluginRpc::stop_task(const std::string& task_id, int64_t timeout_ns, const 
     request.set_task_id(task_id);
     *request.mutable_timeout() = wire::duration_to_proto(timeout_ns);
     request.set_signal(signal);
-    impl_->unary<driverpb::StopTaskResponse>(
-        "StopTask", timeout_ns + impl_->limits.stop_slack_ns, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->StopTask(a...); },
-        finished<driverpb::StopTaskResponse>(done));
+    impl_->unary<driverpb::StopTaskResponse>("StopTask", timeout_ns + impl_->limits.stop_slack_ns,
+                                             std::move(request), finished<driverpb::StopTaskResponse>(done));
 }
 
 void PluginRpc::destroy_task(const std::string& task_id, bool force, Done<void> done) {
     driverpb::DestroyTaskRequest request;
     request.set_task_id(task_id);
     request.set_force(force);
-    impl_->unary<driverpb::DestroyTaskResponse>(
-        "DestroyTask", impl_->limits.call_ns, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->DestroyTask(a...); },
-        finished<driverpb::DestroyTaskResponse>(done));
+    impl_->unary<driverpb::DestroyTaskResponse>("DestroyTask", impl_->limits.call_ns, std::move(request),
+                                                finished<driverpb::DestroyTaskResponse>(done));
 }
 
 void PluginRpc::confine_task(const std::string& task_id, const std::string& shared_cpus, Done<void> done) {
     driverpb::ConfineTaskRequest request;
     request.set_task_id(task_id);
     request.set_shared_cpus(shared_cpus);
-    impl_->unary<driverpb::ConfineTaskResponse>(
-        "ConfineTask", impl_->limits.call_ns, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->ConfineTask(a...); },
-        finished<driverpb::ConfineTaskResponse>(done));
+    impl_->unary<driverpb::ConfineTaskResponse>("ConfineTask", impl_->limits.call_ns, std::move(request),
+                                                finished<driverpb::ConfineTaskResponse>(done));
 }
 
 void PluginRpc::signal_task(const std::string& task_id, const std::string& signal, Done<void> done) {
     driverpb::SignalTaskRequest request;
     request.set_task_id(task_id);
     request.set_signal(signal);
-    impl_->unary<driverpb::SignalTaskResponse>(
-        "SignalTask", impl_->limits.call_ns, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->SignalTask(a...); },
-        finished<driverpb::SignalTaskResponse>(done));
+    impl_->unary<driverpb::SignalTaskResponse>("SignalTask", impl_->limits.call_ns, std::move(request),
+                                               finished<driverpb::SignalTaskResponse>(done));
 }
 
 void PluginRpc::inspect_task(const std::string& task_id, Done<sdk::TaskStatus> done) {
     driverpb::InspectTaskRequest request;
     request.set_task_id(task_id);
-    impl_->unary<driverpb::InspectTaskResponse>(
-        "InspectTask", impl_->limits.call_ns, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->InspectTask(a...); },
-        converted<driverpb::InspectTaskResponse>(done));
+    impl_->unary<driverpb::InspectTaskResponse>("InspectTask", impl_->limits.call_ns, std::move(request),
+                                                converted<driverpb::InspectTaskResponse>(done));
 }
 
 std::unique_ptr<OpenCall> PluginRpc::task_stats(const std::string& task_id, int64_t interval_ns,
@@ -355,7 +326,6 @@ std::unique_ptr<OpenCall> PluginRpc::task_stats(const std::string& task_id, int6
     *request.mutable_collection_interval() = wire::duration_to_proto(interval_ns);
     return impl_->stream<driverpb::TaskStatsResponse>(
         "TaskStats", std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->TaskStats(a...); },
         [message](const driverpb::TaskStatsResponse& m) {
             if (m.has_stats()) message(wire::from_proto(m.stats()));
         },
@@ -368,10 +338,8 @@ void PluginRpc::create_network(const std::string& alloc_id, const std::string& h
     driverpb::CreateNetworkRequest request;
     request.set_alloc_id(alloc_id);
     request.set_hostname(hostname);
-    impl_->unary<driverpb::CreateNetworkResponse>(
-        "CreateNetwork", 0, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->CreateNetwork(a...); },
-        converted<driverpb::CreateNetworkResponse>(done));
+    impl_->unary<driverpb::CreateNetworkResponse>("CreateNetwork", 0, std::move(request),
+                                                  converted<driverpb::CreateNetworkResponse>(done));
 }
 
 void PluginRpc::destroy_network(const std::string& alloc_id, const sdk::NetworkIsolation& network,
@@ -379,10 +347,9 @@ void PluginRpc::destroy_network(const std::string& alloc_id, const sdk::NetworkI
     driverpb::DestroyNetworkRequest request;
     request.set_alloc_id(alloc_id);
     wire::to_proto(network, request.mutable_isolation_spec());
-    impl_->unary<driverpb::DestroyNetworkResponse>(
-        "DestroyNetwork", impl_->limits.call_ns, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->DestroyNetwork(a...); },
-        finished<driverpb::DestroyNetworkResponse>(done));
+    impl_->unary<driverpb::DestroyNetworkResponse>("DestroyNetwork", impl_->limits.call_ns,
+                                                   std::move(request),
+                                                   finished<driverpb::DestroyNetworkResponse>(done));
 }
 
 void PluginRpc::exec_task(const std::string& task_id, const std::vector<std::string>& command,
@@ -391,10 +358,8 @@ void PluginRpc::exec_task(const std::string& task_id, const std::vector<std::str
     request.set_task_id(task_id);
     for (const auto& part : command) request.add_command(part);
     *request.mutable_timeout() = wire::duration_to_proto(timeout_ns);
-    impl_->unary<driverpb::ExecTaskResponse>(
-        "ExecTask", impl_->limits.exec_ns, std::move(request),
-        [s = impl_->driver.get()](auto... a) { s->async()->ExecTask(a...); },
-        converted<driverpb::ExecTaskResponse>(done));
+    impl_->unary<driverpb::ExecTaskResponse>("ExecTask", impl_->limits.exec_ns, std::move(request),
+                                             converted<driverpb::ExecTaskResponse>(done));
 }
 
 }  // namespace drover::agent

@@ -98,6 +98,8 @@ class PluginRpc {
     void device_reserve(const std::vector<std::string>& ids, const sdk::DeviceShare& share,
                         Done<sdk::DeviceReservation> done);
     void device_clear_fault(const std::string& id, Done<void> done);
+    void device_prepare(const sdk::DeviceClaim& claim, Done<void> done);
+    void device_release(const sdk::DeviceClaim& claim, Done<void> done);
     std::unique_ptr<OpenCall> device_stats(int64_t interval_ns,
                                            std::function<void(std::vector<sdk::DeviceGroupStats>)> message,
                                            Done<void> ended);

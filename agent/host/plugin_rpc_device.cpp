@@ -7,12 +7,27 @@ namespace drover::agent {
 
 namespace devicepb = wire::devicepb;
 
+namespace {
+
+template <class Response>
+void call_with_claim(PluginRpc::Impl& impl, std::string_view method, const sdk::DeviceClaim& claim,
+                     Done<void> done) {
+    devicepb::DeviceClaim request;
+    wire::to_proto(claim, &request);
+    impl.unary<Response>(method, kDeviceClaimCallNs, std::move(request),
+                         [done = impl.with_crash(std::move(done))](Result<Response> r) {
+                             done(r ? Status() : Status(std::move(r).error()));
+                         });
+}
+
+}  // namespace
+
 std::unique_ptr<OpenCall> PluginRpc::device_fingerprint(
     std::function<void(std::vector<sdk::DeviceGroup>)> message, Done<void> ended) {
     return impl_->stream<devicepb::FingerprintResponse>(
         "Fingerprint", devicepb::FingerprintRequest(),
-        [s = impl_->device.get()](auto... a) { s->async()->Fingerprint(a...); },
-        [message](const devicepb::FingerprintResponse& m) { message(wire::from_proto(m)); }, std::move(ended));
+        [message](const devicepb::FingerprintResponse& m) { message(wire::from_proto(m)); },
+        std::move(ended));
 }
 
 void PluginRpc::device_reserve(const std::vector<std::string>& ids, const sdk::DeviceShare& share,
@@ -20,13 +35,11 @@ void PluginRpc::device_reserve(const std::vector<std::string>& ids, const sdk::D
     done = impl_->with_crash(std::move(done));
     devicepb::ReserveRequest request;
     wire::to_proto(ids, share, &request);
-    impl_->unary<devicepb::ReserveResponse>(
-        "Reserve", impl_->limits.call_ns, std::move(request),
-        [s = impl_->device.get()](auto... a) { s->async()->Reserve(a...); },
-        [done = std::move(done)](Result<devicepb::ReserveResponse> r) {
-            if (!r) return done(std::move(r).error());
-            done(wire::from_proto(*r));
-        });
+    impl_->unary<devicepb::ReserveResponse>("Reserve", impl_->limits.call_ns, std::move(request),
+                                            [done = std::move(done)](Result<devicepb::ReserveResponse> r) {
+                                                if (!r) return done(std::move(r).error());
+                                                done(wire::from_proto(*r));
+                                            });
 }
 
 void PluginRpc::device_clear_fault(const std::string& id, Done<void> done) {
@@ -34,10 +47,17 @@ void PluginRpc::device_clear_fault(const std::string& id, Done<void> done) {
     request.set_device_id(id);
     impl_->unary<devicepb::ClearFaultResponse>(
         "ClearFault", impl_->limits.call_ns, std::move(request),
-        [s = impl_->device.get()](auto... a) { s->async()->ClearFault(a...); },
         [done = std::move(done)](Result<devicepb::ClearFaultResponse> r) {
             done(r ? Status() : Status(std::move(r).error()));
         });
+}
+
+void PluginRpc::device_prepare(const sdk::DeviceClaim& claim, Done<void> done) {
+    call_with_claim<devicepb::PrepareResponse>(*impl_, "Prepare", claim, std::move(done));
+}
+
+void PluginRpc::device_release(const sdk::DeviceClaim& claim, Done<void> done) {
+    call_with_claim<devicepb::ReleaseResponse>(*impl_, "Release", claim, std::move(done));
 }
 
 std::unique_ptr<OpenCall> PluginRpc::device_stats(
@@ -45,7 +65,7 @@ std::unique_ptr<OpenCall> PluginRpc::device_stats(
     devicepb::StatsRequest request;
     *request.mutable_collection_interval() = wire::duration_to_proto(interval_ns);
     return impl_->stream<devicepb::StatsResponse>(
-        "Stats", std::move(request), [s = impl_->device.get()](auto... a) { s->async()->Stats(a...); },
+        "Stats", std::move(request),
         [message](const devicepb::StatsResponse& m) { message(wire::from_proto(m)); }, std::move(ended));
 }
 

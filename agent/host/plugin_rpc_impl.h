@@ -2,10 +2,13 @@
 // The connection behind PluginRpc: how one call is admitted, made, and ended, for the files of this folder
 // that make calls (plugin_rpc.cpp, exec_stream.cpp). Reactors only convert and hand on.
 #pragma once
+#include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
+#include <grpcpp/impl/codegen/proto_utils.h>
 #include <poll.h>
 
 #include <condition_variable>
+#include <set>
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -16,16 +19,22 @@
 #include "base/clock.h"
 #include "base/fd.h"
 #include "plugin-sdk/wire/device_wire.h"
-#include "proto/plugin/base.grpc.pb.h"
-#include "proto/plugin/device.grpc.pb.h"
-#include "proto/plugin/driver.grpc.pb.h"
-#include "proto/plugin/goplugin.grpc.pb.h"
+#include "proto/plugin/base.pb.h"
+#include "proto/plugin/device.pb.h"
+#include "proto/plugin/driver.pb.h"
+#include "proto/plugin/goplugin.pb.h"
 
 namespace drover::agent {
 
 namespace wire = sdk::wire;
 namespace basepb = wire::basepb;
 namespace driverpb = wire::driverpb;
+
+// Returns "/SERVICE/METHOD" for a method, written "Name" or "Service.Name", that has this response type.
+std::string method_path(const google::protobuf::Descriptor& response, std::string_view method);
+
+// A stream of requests and of serialized responses; see Impl::decode().
+using RawStream = grpc::ClientBidiReactor<google::protobuf::MessageLite, grpc::ByteBuffer>;
 
 // Shared by an open call's handle and its reactor: after closing, no callback is made.
 using Gate = std::shared_ptr<std::atomic<bool>>;
@@ -47,15 +56,7 @@ class OpenContext : public OpenCall {
 struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
     Impl(std::shared_ptr<grpc::Channel> channel, UniqueFd watched, pid_t peer, const HostLimits& limits,
          boost::asio::io_context& io)
-        : base(basepb::BasePlugin::NewStub(channel)),
-          driver(driverpb::Driver::NewStub(channel)),
-          device(wire::devicepb::DevicePlugin::NewStub(channel)),
-          controller(plugin::GRPCController::NewStub(channel)),
-          stdio(plugin::GRPCStdio::NewStub(channel)),
-          socket(std::move(watched)),
-          peer_pid(peer),
-          limits(limits),
-          io(io) {}
+        : stub(std::move(channel)), socket(std::move(watched)), peer_pid(peer), limits(limits), io(io) {}
 
     // The life of one call on the connection: between admit() and leave() the connection is not idle. 0:
     // closed.
@@ -76,6 +77,11 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
     }
 
     Error closed_error() const { return Error(Code::Unavailable, "the plugin is not running"); }
+
+    // Parses a response, and repairs its text. Logs what is wrong with it, and returns DataLoss if it is
+    // malformed.
+    Status decode(const grpc::ByteBuffer& buffer, std::string_view method,
+                  google::protobuf::Message& response);
 
     // A failed call as driver.h promises it, and the news to the supervisor when it smells of death. The codes that
     // gRPC itself gives to calls of a broken connection are answers of living plugins, too: a Go server makes
@@ -166,15 +172,14 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
         if (tell) tell(reason);
     }
 
-    // One unary call. `invoke(context, request, response, callback)` starts it, `finish(Result<Response>)`
-    // ends it. deadline_ns 0: none.
-    template <class Response, class Request, class Invoke, class Finish>
+    // Makes a unary call, and passes its Result<Response> to `finish`. deadline_ns 0: none.
+    template <class Response, class Request, class Finish>
     std::shared_ptr<grpc::ClientContext> unary(std::string_view method, int64_t deadline_ns, Request request,
-                                               Invoke invoke, Finish finish) {
+                                               Finish finish) {
         struct Call {
             std::shared_ptr<grpc::ClientContext> context = std::make_shared<grpc::ClientContext>();
             Request request;
-            Response response;
+            grpc::ByteBuffer response;
         };
         auto call = std::make_shared<Call>();
         call->request = std::move(request);
@@ -190,24 +195,32 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
             });
             return nullptr;
         }
-        invoke(call->context.get(), &call->request, &call->response,
-               [self = shared_from_this(), call, id, ends_ns, method = std::string(method),
-                finish](grpc::Status status) mutable {
-                   if (status.ok())
-                       finish(Result<Response>(std::move(call->response)));
-                   else
-                       finish(Result<Response>(self->failed(status, method, ends_ns)));
-                   self->leave(id);
-               });
+        auto ended = [self = shared_from_this(), call, id, ends_ns, method = std::string(method),
+                      finish](const grpc::Status& status) mutable {
+            Response response;
+            if (!status.ok()) {
+                finish(Result<Response>(self->failed(status, method, ends_ns)));
+            } else if (const Status decoded = self->decode(call->response, method, response); decoded) {
+                finish(Result<Response>(std::move(response)));
+            } else {
+                // The outcome is unknown. Callers repeat such a call at once, so the delay is their backoff.
+                self->when_certain([finish, error = Error(Code::Aborted, decoded.error().message())](
+                                       bool) mutable { finish(Result<Response>(std::move(error))); });
+            }
+            self->leave(id);
+        };
+        stub.UnaryCall(call->context.get(), method_path(*Response::descriptor(), method), {}, &call->request,
+                       &call->response, std::move(ended));
         return call->context;
     }
 
-    // One server stream; `message` for each response, `ended` once.
+    // One server stream; `message` for each response, `ended` once. A malformed response ends it.
     template <class Request, class Response>
-    class Reader : public grpc::ClientReadReactor<Response> {
+    class Reader : public RawStream {
      public:
         Request request;
-        Response response;
+        grpc::ByteBuffer buffer;
+        Status decoded;
         std::shared_ptr<grpc::ClientContext> context = std::make_shared<grpc::ClientContext>();
         std::shared_ptr<Impl> impl;
         uint64_t id = 0;
@@ -218,13 +231,16 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
 
         void OnReadDone(bool ok) override {
             if (!ok) return;
+            Response response;
+            decoded = impl->decode(buffer, method, response);
+            if (!decoded) return context->TryCancel();
             if (!gate->load()) message(response);
-            this->StartRead(&response);
+            StartRead(&buffer);
         }
         void OnDone(const grpc::Status& status) override {
             if (!gate->load()) {
-                if (status.ok())
-                    ended(Status());
+                if (status.ok() || !decoded)
+                    ended(decoded);
                 else
                     ended(Status(impl->failed(status, method)));
             }
@@ -235,8 +251,8 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
         }
     };
 
-    template <class Response, class Request, class Invoke>
-    std::unique_ptr<OpenCall> stream(std::string_view method, Request request, Invoke invoke,
+    template <class Response, class Request>
+    std::unique_ptr<OpenCall> stream(std::string_view method, Request request,
                                      std::function<void(const Response&)> message, Done<void> ended) {
         auto reader = std::make_unique<Reader<Request, Response>>();
         const uint64_t id = admit(Shape::Stream, reader->context);
@@ -255,17 +271,15 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
         reader->ended = std::move(ended);
         auto handle = std::make_unique<OpenContext>(reader->context, reader->gate);
         auto* raw = reader.release();  // deletes itself in OnDone
-        invoke(raw->context.get(), &raw->request, raw);
-        raw->StartRead(&raw->response);
+        stub.PrepareBidiStreamingCall(raw->context.get(), method_path(*Response::descriptor(), method), {},
+                                      raw);
+        raw->StartWriteLast(&raw->request, {});
+        raw->StartRead(&raw->buffer);
         raw->StartCall();
         return handle;
     }
 
-    std::unique_ptr<basepb::BasePlugin::Stub> base;
-    std::unique_ptr<driverpb::Driver::Stub> driver;
-    std::unique_ptr<wire::devicepb::DevicePlugin::Stub> device;
-    std::unique_ptr<plugin::GRPCController::Stub> controller;
-    std::unique_ptr<plugin::GRPCStdio::Stub> stdio;
+    grpc::TemplatedGenericStub<google::protobuf::MessageLite, grpc::ByteBuffer> stub;
     const UniqueFd socket;  // the channel's, only to see whether it is broken
     const pid_t peer_pid;
     const HostLimits limits;
@@ -278,6 +292,8 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
     bool ending = false;  // calls were cancelled
     std::atomic<bool> remote_tasks = false;
     std::optional<Error> crash;
+    std::string plugin_name;                 // for the log
+    std::set<std::string> repaired_methods;  // each is logged once
     uint64_t last_call = 0;
     struct Open {
         Shape shape;

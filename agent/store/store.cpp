@@ -32,9 +32,9 @@ constexpr auto kBurstPause = std::chrono::milliseconds(25);
 
 // One queued write.
 struct Write {
-    enum class Kind { Alloc, Task, EraseAlloc } kind = Kind::Alloc;
+    enum class Kind { Alloc, Task, EraseAlloc, Claim, EraseClaim } kind = Kind::Alloc;
     std::string alloc_id;
-    std::string task;  // its name; Task only
+    std::string name;  // of the task or claim
     std::string bytes;
     Store::Done done;
 };
@@ -49,6 +49,10 @@ Status make_tables(Sqlite& db, Durability durability) {
     DROVER_CHECK(
         db.exec("CREATE TABLE IF NOT EXISTS tasks(alloc_id BLOB, task BLOB, record BLOB, PRIMARY "
                 "KEY(alloc_id, task))"));
+    // Older agents ignore this table, so it needs no new format.
+    DROVER_CHECK(
+        db.exec("CREATE TABLE IF NOT EXISTS device_claims(alloc_id BLOB, name BLOB, record BLOB, "
+                "PRIMARY KEY(alloc_id, name))"));
     DROVER_TRY(const auto version, db.text("PRAGMA user_version"));
     if (version == "1") return {};
     return db.exec("PRAGMA user_version=1");
@@ -145,6 +149,10 @@ class Store::Impl {
                                           "ON CONFLICT(alloc_id, task) DO UPDATE SET record = ?3"));
         DROVER_TRY(erase_alloc_, db_.prepare("DELETE FROM allocs WHERE id = ?1"));
         DROVER_TRY(erase_tasks_, db_.prepare("DELETE FROM tasks WHERE alloc_id = ?1"));
+        DROVER_TRY(put_claim_,
+                   db_.prepare("REPLACE INTO device_claims(alloc_id, name, record) VALUES(?1, ?2, ?3)"));
+        DROVER_TRY(erase_claim_, db_.prepare("DELETE FROM device_claims WHERE alloc_id = ?1 AND name = ?2"));
+        DROVER_CHECK(load_claims());
         DROVER_TRY(begin_, db_.prepare("BEGIN IMMEDIATE"));
         DROVER_TRY(commit_, db_.prepare("COMMIT"));
         thread_ = std::thread([this] { run(); });
@@ -152,6 +160,7 @@ class Store::Impl {
     }
 
     Contents take_contents() { return std::move(contents_); }
+    std::vector<std::string> take_claims() { return std::move(claims_); }
 
     void enqueue(Write write) {
         {
@@ -170,6 +179,15 @@ class Store::Impl {
     }
 
  private:
+    Status load_claims() {
+        DROVER_TRY(auto rows, db_.prepare("SELECT record FROM device_claims"));
+        while (true) {
+            DROVER_TRY(const bool more, rows.row());
+            if (!more) return {};
+            claims_.push_back(rows.column(0));
+        }
+    }
+
     void run() {
         while (true) {
             std::vector<Write> batch;
@@ -223,22 +241,31 @@ class Store::Impl {
                     DROVER_CHECK(execute(erase_tasks_, write));
                     DROVER_CHECK(execute(erase_alloc_, write));
                     break;
+                case Write::Kind::Claim:
+                    DROVER_CHECK(execute(put_claim_, write));
+                    break;
+                case Write::Kind::EraseClaim:
+                    DROVER_CHECK(execute(erase_claim_, write));
+                    break;
             }
         }
         return commit_.run();
     }
 
     static Status execute(SqliteStatement& statement, const Write& write) {
-        const bool erase = write.kind == Write::Kind::EraseAlloc;
+        const bool erase = write.kind == Write::Kind::EraseAlloc || write.kind == Write::Kind::EraseClaim;
         statement.bind(1, write.alloc_id);
-        if (write.kind == Write::Kind::Task) statement.bind(2, write.task);
+        if (write.kind != Write::Kind::Alloc && write.kind != Write::Kind::EraseAlloc)
+            statement.bind(2, write.name);
         if (!erase) statement.bind(3, write.bytes);
         return statement.run();
     }
 
     Sqlite db_;
     Contents contents_;
-    SqliteStatement begin_, commit_, put_alloc_, put_task_, erase_alloc_, erase_tasks_;
+    std::vector<std::string> claims_;
+    SqliteStatement begin_, commit_, put_alloc_, put_task_, erase_alloc_, erase_tasks_, put_claim_,
+        erase_claim_;
 
     std::mutex mutex_;
     std::condition_variable wake_;
@@ -286,6 +313,10 @@ Store::Contents Store::take_contents() {
     return impl_->take_contents();
 }
 
+std::vector<std::string> Store::take_device_claims() {
+    return impl_->take_claims();
+}
+
 void Store::put_alloc(const client::AllocRecord& record, const model::Allocation& alloc, Done done) {
     DROVER_ASSERT(!record.has_alloc());
     client::AllocRecord rest = record;
@@ -312,6 +343,15 @@ void Store::put_task(const std::string& alloc_id, const std::string& task, std::
 
 void Store::erase_alloc(const std::string& alloc_id, Done done) {
     impl_->enqueue({Write::Kind::EraseAlloc, alloc_id, "", "", std::move(done)});
+}
+
+void Store::put_device_claim(const std::string& alloc_id, const std::string& name, std::string serialized,
+                             Done done) {
+    impl_->enqueue({Write::Kind::Claim, alloc_id, name, std::move(serialized), std::move(done)});
+}
+
+void Store::erase_device_claim(const std::string& alloc_id, const std::string& name) {
+    impl_->enqueue({Write::Kind::EraseClaim, alloc_id, name, "", nullptr});
 }
 
 Status Store::flush(int64_t timeout_ns) {

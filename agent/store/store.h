@@ -47,6 +47,7 @@ class Store {
 
     // The contents at open(); moved out.
     Contents take_contents();
+    std::vector<std::string> take_device_claims();  // the same for the serialized device claims
 
     // Queues a write. `done` runs on the writer's thread after the commit and must only post. While the disk
     // refuses (full, read-only) writes wait and are tried again, and one log line says so; nothing is
@@ -57,6 +58,10 @@ class Store {
     void put_task(const std::string& alloc_id, const std::string& task, const client::TaskRecord& record);
     void put_task(const std::string& alloc_id, const std::string& task, std::string serialized, Done done);
     void erase_alloc(const std::string& alloc_id, Done done = nullptr);  // with its tasks
+    // A device claim is not erased with its allocation. `name` is unique within that.
+    void put_device_claim(const std::string& alloc_id, const std::string& name, std::string serialized,
+                          Done done);
+    void erase_device_claim(const std::string& alloc_id, const std::string& name);
 
     // Blocks until everything queued before is committed, at most `timeout_ns`; DeadlineExceeded otherwise.
     Status flush(int64_t timeout_ns);

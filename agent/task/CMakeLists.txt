@@ -18,7 +18,7 @@ drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
 
 drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model oneshot ports SUBS agent_artifacts
   agent_csi agent_common agent_task_machine agent_store agent_allocdir agent_logs agent_services agent_templates
-  agent_volumes LIBS drover_adopt drover_sdk_process
+  agent_devices agent_volumes LIBS drover_adopt drover_sdk_process
   SRCS
     env.cpp
     hooks/adoption_hook.cpp
@@ -26,6 +26,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     hooks/artifacts_hook.cpp
     hooks/connect_hook.cpp
     hooks/csi_plugin_hook.cpp
+    hooks/device_claim_hook.cpp
     hooks/device_health_hook.cpp
     hooks/devices_hook.cpp
     hooks/dispatch_payload_hook.cpp

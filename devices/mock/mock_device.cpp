@@ -4,6 +4,10 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <cmath>
+#include <fstream>
+#include <thread>
+
 #include "base/files.h"
 #include "base/strings.h"
 #include "drover/log.h"
@@ -37,6 +41,30 @@ State read_state(const std::string& file) {
         }
     }
     return state;
+}
+
+// Returns the rest of the state file's line for this RPC. Blocks for as long as that is "hang".
+std::string injected_fault(const std::string& rpc, const MockConfig& config) {
+    while (true) {
+        const std::string fault = read_state(config.state_file).unhealthy[rpc];
+        if (fault != "hang") return fault;
+        std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    }
+}
+
+void log_call(const MockConfig& config, const std::string& line) {
+    if (!config.call_log.empty()) std::ofstream(config.call_log, std::ios::app) << line + "\n";
+}
+
+Status handle_claim(const std::string& rpc, const sdk::DeviceClaim& claim, const MockConfig& config) {
+    if (config.call_log.empty()) return Error(Code::Unimplemented, "call_log is not set");
+    log_call(config, fmt::format("{} {} {}/{}/{}", rpc, join(claim.device_ids, ","), claim.job_namespace,
+                                 claim.job_id, claim.task_name));
+    const std::string fault = injected_fault(rpc, config);
+    if (fault.empty()) return {};
+    if (fault == "crash") ::kill(::getpid(), SIGKILL);
+    return Error(Code::Internal, fault.substr(fault.find(' ') + 1),
+                 fault.starts_with("retry") ? Retry::Yes : Retry::No);
 }
 
 std::vector<std::string> present(const MockGroup& group, const State& state) {
@@ -77,6 +105,7 @@ const sdk::Schema<MockConfig>& mock_schema() {
     static const auto schema = sdk::Schema<C>()
                                    .blocks("group", &C::groups, group)
                                    .optional("state_file", &C::state_file)
+                                   .optional("call_log", &C::call_log)
                                    .optional("fingerprint_period", &C::fingerprint_period)
                                    .optional("none", &C::none)
                                    .optional("set_config_error", &C::set_config_error)
@@ -105,6 +134,7 @@ Status MockDevice::set_config(std::string_view msgpack) {
 Result<std::vector<sdk::DeviceGroup>> MockDevice::fingerprint() {
     const MockConfig now = config();
     misbehave("Fingerprint", now);
+    injected_fault("Fingerprint", now);
     if (now.none) return make_error(Code::NotFound, "there are no mock devices on this machine");
     if (!now.fingerprint_error.empty()) return Error(Code::Internal, now.fingerprint_error);
     const State state = read_state(now.state_file);
@@ -133,6 +163,7 @@ Result<std::vector<sdk::DeviceGroup>> MockDevice::fingerprint() {
 Result<sdk::DeviceReservation> MockDevice::reserve(const std::vector<std::string>& device_ids) {
     const MockConfig now = config();
     misbehave("Reserve", now);
+    log_call(now, "Reserve " + join(device_ids, ","));
     if (!now.reserve_error.empty()) return Error(Code::Internal, now.reserve_error);
     const State state = read_state(now.state_file);
     sdk::DeviceReservation out;
@@ -177,11 +208,19 @@ Result<std::vector<sdk::DeviceGroupStats>> MockDevice::stats() {
             stats.summary.denominator = 1024;
             stats.summary.unit = sdk::unit::kMiB;
             stats.summary.description = "Memory used";
-            stats.stats.values["temperature"].value = 40.5;
+            stats.stats.values["temperature"].value = state.unhealthy.contains("Stats") ? std::nan("") : 40.5;
             stats.stats.nested["ecc"].values["errors"].value = int64_t{0};
         }
     }
     return out;
+}
+
+Status MockDevice::prepare_devices(const sdk::DeviceClaim& claim) {
+    return handle_claim("Prepare", claim, config());
+}
+
+Status MockDevice::release_devices(const sdk::DeviceClaim& claim) {
+    return handle_claim("Release", claim, config());
 }
 
 }  // namespace drover::devices

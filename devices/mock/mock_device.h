@@ -28,9 +28,15 @@ struct MockGroup {
 
 struct MockConfig {
     std::vector<MockGroup> groups;
-    // A file with one line "<id> <reason>" for each unhealthy device, "-<id>" for each that is gone; read each time, so
-    // that a test changes it while the plugin runs.
+    // A file with one line "<id> <reason>" for each unhealthy device, "-<id>" for each that is gone; read
+    // each time, so that a test changes it while the plugin runs. These lines make calls misbehave:
+    //   Fingerprint hang
+    //   Stats nan
+    //   Prepare retry|fail|hang|crash [MESSAGE], and the same for Release
     std::string state_file;
+    // A file that gets a line for each Prepare, Reserve and Release. Without it, the plugin does not prepare
+    // devices.
+    std::string call_log;
     std::chrono::nanoseconds fingerprint_period{50'000'000};
     bool none = false;  // this machine cannot have any
     std::string set_config_error;
@@ -53,6 +59,8 @@ class MockDevice final : public sdk::DevicePlugin {
     int64_t fingerprint_period_ns() const override { return config().fingerprint_period.count(); }
     Result<sdk::DeviceReservation> reserve(const std::vector<std::string>& device_ids) override;
     Result<std::vector<sdk::DeviceGroupStats>> stats() override;
+    Status prepare_devices(const sdk::DeviceClaim& claim) override;
+    Status release_devices(const sdk::DeviceClaim& claim) override;
 
  private:
     MockConfig config() const;

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_plugin(NAME drover-device-nvidia ROOM devices DEPS base cdi plugin-sdk LIBS ${CMAKE_DL_LIBS}
   SRCS
+    fault_listener.cpp
     fault_store.cpp
     gpu_health.cpp
     gpu_nodes.cpp
@@ -20,6 +21,7 @@ set_target_properties(drover_fake_nvml PROPERTIES OUTPUT_NAME nvidia-ml SOVERSIO
 
 drover_test(NAME device_nvidia DEPS base cdi plugin-sdk LIBS ${CMAKE_DL_LIBS}
   SRCS
+    fault_listener.cpp
     fault_store.cpp
     gpu_health.cpp
     gpu_nodes.cpp

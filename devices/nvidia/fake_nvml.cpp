@@ -14,6 +14,7 @@
 #include <sstream>
 #include <string>
 #include <thread>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -71,6 +72,13 @@ void read() {
             kind == "mig" ? static_cast<unsigned>(std::stoul(values["gi"])) : nvml::kWholeGpu;
         events.push_back({gpu->second, nvml::kXidEvent, std::stoull(values["xid"]), instance, 0});
     }
+}
+
+// Queues the file's new events, and leaves the GPUs as the last count found them.
+void read_events() {
+    const auto before = std::tuple(gpus, broken, hangs);
+    read();
+    std::tie(gpus, broken, hangs) = before;
 }
 
 int text(void* device, const char* key, char* out, unsigned length) {
@@ -259,9 +267,10 @@ int nvmlDeviceRegisterEvents(void* d, unsigned long long, void*) {
     watched[static_cast<Fake*>(d)->values["uuid"]] = d;
     return kSuccess;
 }
-int nvmlEventSetWait_v2(void*, nvml::Event* out, unsigned) {
+int nvmlEventSetWait_v2(void*, nvml::Event* out, unsigned timeout_ms) {
     constexpr int kTimeout = 10;
     const std::lock_guard lock(mutex);
+    if (timeout_ms > 0) read_events();  // and returns early, rather than waiting
     if (events.empty()) return kTimeout;
     *out = events.front();
     events.pop_front();

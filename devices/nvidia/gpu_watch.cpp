@@ -65,7 +65,9 @@ Status GpuWatch::configure(XidPolicy policy) {
 
 Status GpuWatch::clear_fault(const std::string& uuid) {
     const std::lock_guard lock(faults_mutex_);
-    return faults_.clear(uuid);
+    DROVER_CHECK(faults_.clear(uuid));
+    if (on_change_) on_change_();
+    return {};
 }
 
 Result<GpuScan> GpuWatch::scan(std::chrono::milliseconds timeout) {
@@ -90,7 +92,7 @@ Result<GpuScan> GpuWatch::scan(std::chrono::milliseconds timeout) {
 
 Result<GpuScan> GpuWatch::query_driver() {
     if (!nvml_) {
-        DROVER_TRY(nvml_, Nvml::open());
+        DROVER_TRY(nvml_, Nvml::open(on_change_));
     }
     GpuScan out{.nvml = nvml_, .driver_version = {}, .gpus = {}};
     const auto count = nvml_->count();
@@ -174,6 +176,7 @@ void GpuWatch::log_changes(const GpuScan& scan) {
     for (const auto& entry : scan.gpus) {
         const auto health = entry.health();
         if (std::exchange(logged_[entry.gpu.uuid], health.reason) == health.reason) continue;
+        if (on_change_) on_change_();  // this scan may be for a reservation
         if (health.healthy())
             log::info(kWatchLog, "GPU is healthy again", {{"gpu", entry.gpu.uuid}});
         else

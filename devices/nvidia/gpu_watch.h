@@ -32,6 +32,8 @@ class GpuWatch : public std::enable_shared_from_this<GpuWatch> {
     // `root` is prepended to host paths, so that tests can supply fake ones.
     explicit GpuWatch(std::string root = "") : root_(std::move(root)) {}
 
+    // Sets what is called when the next scan may find a GPU's health changed. Call it before the first scan.
+    void on_change(std::function<void()> callback) { on_change_ = std::move(callback); }
     // Sets the policy, which also applies to recorded faults, and loads those.
     Status configure(XidPolicy policy);
     Status clear_fault(const std::string& uuid);
@@ -46,6 +48,7 @@ class GpuWatch : public std::enable_shared_from_this<GpuWatch> {
     void log_changes(const GpuScan& scan);
 
     const std::string root_;
+    std::function<void()> on_change_;
     std::mutex faults_mutex_;  // guards the next two; never held during a call to the driver
     XidPolicy policy_;
     FaultStore faults_;

@@ -36,6 +36,9 @@ class NvidiaDevice final : public sdk::DevicePlugin {
     std::string name() const override { return "nvidia-gpu"; }
     std::string version() const override { return "1.2.0"; }
     std::optional<sdk::HclSpec> config_schema() const override;
+    void attach_context(const sdk::DeviceContext& context) override {
+        watch_->on_change(context.fingerprint_changed);
+    }
     Status set_config(std::string_view msgpack) override;
     Result<std::vector<sdk::DeviceGroup>> fingerprint() override;
     int64_t fingerprint_period_ns() const override { return config().fingerprint_period.count(); }

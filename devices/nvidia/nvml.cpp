@@ -8,6 +8,7 @@
 #include <mutex>
 
 #include "base/strings.h"
+#include "devices/nvidia/fault_listener.h"
 #include "devices/nvidia/nvml_types.h"
 
 namespace drover::devices {
@@ -18,7 +19,6 @@ constexpr unsigned kGraphicsClock = 0, kMemoryClock = 2, kGpuSensor = 0;
 constexpr unsigned kCorrected = 0, kSinceLoaded = 0, kL1 = 0, kL2 = 1, kDeviceMemory = 2;
 constexpr size_t kTextBytes = 96;  // the longest name and UUID
 constexpr unsigned kUncorrected = 1, kGpusMax = 256, kLinksMax = 36, kMigMax = 64, kProcessesMax = 512;
-constexpr int kEventsAtOnce = 256;
 constexpr int64_t kDoubleBitXid = 48;
 
 using Device = void*;
@@ -111,6 +111,7 @@ struct Nvml::Library {
     std::mutex watched_mutex;
     std::map<Device, std::string>
         watched;  // their PCI addresses: a GPU that has failed does not tell it any more
+    std::unique_ptr<FaultListener> faults;
 
     ~Library() {
         if (handle) ::dlclose(handle);
@@ -153,6 +154,17 @@ struct Nvml::Library {
         // Cards without ECC refuse the two together.
         if (events_register(device, nvml::kXidEvent | nvml::kDoubleBitEvent, events) != kSuccess)
             events_register(device, nvml::kXidEvent, events);
+    }
+    std::optional<GpuFault> next_fault(unsigned timeout_ms) {
+        nvml::Event event{};
+        if (!events || events_wait(events, &event, timeout_ms) != kSuccess) return std::nullopt;
+        const bool xid = event.type == nvml::kXidEvent;
+        const std::lock_guard lock(watched_mutex);
+        const auto gpu = watched.find(event.device);
+        if (gpu == watched.end()) return std::nullopt;
+        GpuFault fault{gpu->second, {}, xid ? static_cast<int64_t>(event.data) : kDoubleBitXid};
+        if (xid && event.gpu_instance != nvml::kWholeGpu) fault.gpu_instance = event.gpu_instance;
+        return fault;
     }
     std::map<std::string, uint32_t> links(Device device) const {
         std::map<std::string, uint32_t> ends;
@@ -215,11 +227,12 @@ bool Nvml::Library::load_all() {
 
 Nvml::Nvml(std::unique_ptr<Library> library) : library_(std::move(library)) {}
 Nvml::~Nvml() {
+    library_->faults.reset();
     if (library_->events) library_->events_free(library_->events);
     library_->shutdown();
 }
 
-Result<std::shared_ptr<const Nvml>> Nvml::open() {
+Result<std::shared_ptr<const Nvml>> Nvml::open(std::function<void()> on_fault) {
     auto library = std::make_unique<Library>();
     library->handle = ::dlopen("libnvidia-ml.so.1", RTLD_NOW | RTLD_LOCAL);
     if (!library->handle) return make_error(Code::NotFound, "no NVIDIA driver: {}", ::dlerror());
@@ -229,6 +242,9 @@ Result<std::shared_ptr<const Nvml>> Nvml::open() {
     if (!library->events_create || !library->events_free || !library->events_register ||
         !library->events_wait || library->events_create(&library->events) != kSuccess)
         library->events = nullptr;
+    library->faults = std::make_unique<FaultListener>(
+        [source = library.get()](unsigned timeout_ms) { return source->next_fault(timeout_ms); },
+        library->events ? std::move(on_fault) : nullptr);
     return std::shared_ptr<const Nvml>(new Nvml(std::move(library)));
 }
 
@@ -382,19 +398,7 @@ Result<GpuUsage> Nvml::usage(const Gpu& gpu) const {
 }
 
 std::vector<GpuFault> Nvml::faults() const {
-    std::vector<GpuFault> out;
-    for (int i = 0; library_->events && i < kEventsAtOnce; ++i) {
-        nvml::Event event{};
-        if (library_->events_wait(library_->events, &event, 0) != kSuccess) break;
-        const bool xid = event.type == nvml::kXidEvent;
-        const std::lock_guard lock(library_->watched_mutex);
-        const auto gpu = library_->watched.find(event.device);
-        if (gpu == library_->watched.end()) continue;
-        auto& fault = out.emplace_back(GpuFault{gpu->second, {}, kDoubleBitXid});
-        if (xid) fault.xid = static_cast<int64_t>(event.data);
-        if (xid && event.gpu_instance != nvml::kWholeGpu) fault.gpu_instance = event.gpu_instance;
-    }
-    return out;
+    return library_->faults->take();
 }
 
 }  // namespace drover::devices

@@ -4,6 +4,7 @@
 // first one up to seconds when the driver has to wake a GPU.
 #pragma once
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -60,7 +61,9 @@ struct GpuFault {
 class Nvml {
  public:
     // NotFound: there is no such library here. Other errors are the library's, such as "Driver Not Loaded".
-    static Result<std::shared_ptr<const Nvml>> open();
+    // If `on_fault` is set, a thread calls it about twice a second for as long as faults() has something to
+    // return.
+    static Result<std::shared_ptr<const Nvml>> open(std::function<void()> on_fault = nullptr);
     ~Nvml();
     Nvml(const Nvml&) = delete;
     Nvml& operator=(const Nvml&) = delete;

@@ -1,17 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 // slots: a device plugin for whatever has a node in /dev (serial ports, loop devices, FPGA boards): its config lists
 // them by kind, tasks ask for them ("slots/serial"), and each node is given to one task at a time.
+#include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <mutex>
 
 #include "drover/config.h"
 #include "drover/device.h"
+#include "drover/directory.h"
 #include "drover/serve.h"
 
 namespace sdk = drover::sdk;
-using drover::Code, drover::Result, drover::Status, drover::make_error;
+using drover::Code, drover::Error, drover::Result, drover::UniqueFd, drover::Status, drover::make_error;
 
 // [config]
 // One `kind` block of the plugin's configuration: a set of interchangeable devices.
@@ -19,6 +25,7 @@ struct Kind {
     std::string type;                               // The device type that jobs request, such as "serial".
     std::vector<std::string> paths;                 // Device files. "/dev/ttyUSB0" gets the ID "ttyUSB0".
     std::map<std::string, std::string> attributes;  // Values that jobs can test in constraints.
+    bool wipe = false;                              // These are disks, to be zeroed after each task.
 };
 struct Config {
     std::vector<Kind> kinds;
@@ -26,7 +33,8 @@ struct Config {
 const auto kind_schema = sdk::Schema<Kind>()
                              .required("type", &Kind::type)
                              .required("paths", &Kind::paths)
-                             .optional("attributes", &Kind::attributes);
+                             .optional("attributes", &Kind::attributes)
+                             .optional("wipe", &Kind::wipe);
 const auto config_schema = sdk::Schema<Config>().blocks("kind", &Config::kinds, kind_schema);
 // [/config]
 
@@ -87,6 +95,28 @@ class SlotsPlugin final : public sdk::DevicePlugin {
     }
     // [/reserve]
 
+    // [claims]
+    Status prepare_devices(const sdk::DeviceClaim& claim) override {
+        for (const std::string& path : disks_to_wipe(claim))
+            if (const UniqueFd disk(::open(path.c_str(), O_RDWR | O_EXCL | O_CLOEXEC)); !disk)
+                return errno == EBUSY
+                           ? Error(Code::FailedPrecondition, path + " is mounted", drover::Retry::Yes)
+                           : Error::from_errno(path);
+        return {};
+    }
+
+    Status release_devices(const sdk::DeviceClaim& claim) override {
+        for (const std::string& path : disks_to_wipe(claim)) {
+            const UniqueFd disk(::open(path.c_str(), O_RDWR | O_EXCL | O_CLOEXEC));
+            uint64_t range[2] = {};  // offset and length
+            if (!disk || ::ioctl(disk.get(), BLKGETSIZE64, &range[1]) != 0 ||
+                ::ioctl(disk.get(), BLKZEROOUT, range) != 0 || ::fsync(disk.get()) != 0)
+                return Error::from_errno("wipe " + path);
+        }
+        return {};
+    }
+    // [/claims]
+
     Result<std::vector<sdk::DeviceGroupStats>> stats() override {
         std::vector<sdk::DeviceGroupStats> out;
         for (const Kind& kind : config().kinds) {
@@ -108,6 +138,13 @@ class SlotsPlugin final : public sdk::DevicePlugin {
             for (const std::string& path : kind.paths)
                 if (id_of(path) == id) return path;
         return "";
+    }
+    std::vector<std::string> disks_to_wipe(const sdk::DeviceClaim& claim) {
+        std::vector<std::string> paths;
+        for (const Kind& kind : config().kinds)
+            for (const std::string& path : kind.paths)
+                if (kind.wipe && std::ranges::count(claim.device_ids, id_of(path)) > 0) paths.push_back(path);
+        return paths;
     }
 
     std::mutex mutex_;

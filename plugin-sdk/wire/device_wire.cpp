@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "plugin-sdk/wire/device_wire.h"
 
+#include <cmath>
 #include <set>
 
 #include "base/clock.h"
@@ -12,7 +13,27 @@ namespace {
 constexpr int kStatDepthMax = 16;
 constexpr int64_t kSharedMemoryMbMax = 4 << 20;  // the scheduler counts shares to less than a MiB of this
 
-void value_to_proto(const StatValue& in, structspb::StatValue* out) {
+// Returns false for NaN and infinity, which JSON cannot express. Both ends of the protocol leave them out.
+template <class Variant>
+bool is_finite(const Variant& value) {
+    const auto* real = std::get_if<double>(&value);
+    return !real || std::isfinite(*real);
+}
+
+// Drops a value that is not finite, and a denominator that the value's type cannot hold.
+StatValue finite_part(StatValue stat) {
+    constexpr double kInt64Limit = 0x1p63;
+    const bool whole = std::holds_alternative<int64_t>(stat.value);
+    if (stat.denominator && !(std::abs(*stat.denominator) < (whole ? kInt64Limit : HUGE_VAL)))
+        stat.denominator.reset();
+    if (is_finite(stat.value)) return stat;
+    stat.value = {};
+    stat.denominator.reset();
+    return stat;
+}
+
+void value_to_proto(const StatValue& stat, structspb::StatValue* out) {
+    const StatValue in = finite_part(stat);
     if (auto* text = std::get_if<std::string>(&in.value)) out->mutable_string_val()->set_value(*text);
     if (auto* flag = std::get_if<bool>(&in.value)) out->mutable_bool_val()->set_value(*flag);
     if (auto* whole = std::get_if<int64_t>(&in.value)) {
@@ -41,17 +62,19 @@ StatValue value_from_proto(const structspb::StatValue& in) {
     }
     out.unit = in.unit();
     out.description = in.desc();
-    return out;
+    return finite_part(std::move(out));
 }
 
 void object_to_proto(const StatObject& in, structspb::StatObject* out) {
-    for (const auto& [name, value] : in.values) value_to_proto(value, &(*out->mutable_attributes())[name]);
+    for (const auto& [name, value] : in.values)
+        if (is_finite(value.value)) value_to_proto(value, &(*out->mutable_attributes())[name]);
     for (const auto& [name, nested] : in.nested) object_to_proto(nested, &(*out->mutable_nested())[name]);
 }
 
 StatObject object_from_proto(const structspb::StatObject& in, int depth) {
     StatObject out;
-    for (const auto& [name, value] : in.attributes()) out.values[name] = value_from_proto(value);
+    for (const auto& [name, value] : in.attributes())
+        if (std::isfinite(value.float_numerator_val().value())) out.values[name] = value_from_proto(value);
     if (depth < kStatDepthMax)
         for (const auto& [name, nested] : in.nested()) out.nested[name] = object_from_proto(nested, depth + 1);
     return out;
@@ -107,7 +130,8 @@ void to_proto(const std::vector<DeviceGroup>& in, devicepb::FingerprintResponse*
         to->set_replicas(group.sharing.replicas);
         to->set_shared_memory_mb(group.sharing.memory_mb);
         to->set_shares_enforced(group.sharing.enforced);
-        for (const auto& [name, value] : group.attributes) to_proto(value, &(*to->mutable_attributes())[name]);
+        for (const auto& [name, value] : group.attributes)
+            if (is_finite(value.value)) to_proto(value, &(*to->mutable_attributes())[name]);
         for (const Device& device : group.devices) {
             devicepb::DetectedDevice* each = to->add_devices();
             each->set_id(device.id);
@@ -130,7 +154,8 @@ std::vector<DeviceGroup> from_proto(const devicepb::FingerprintResponse& in) {
                                                        .devices = {},
                                                        .attributes = {}});
         to.sharing = {group.replicas(), group.shared_memory_mb(), group.shares_enforced()};
-        for (const auto& [name, value] : group.attributes()) to.attributes[name] = from_proto(value);
+        for (const auto& [name, value] : group.attributes())
+            if (std::isfinite(value.float_val())) to.attributes[name] = from_proto(value);
         for (const devicepb::DetectedDevice& device : group.devices())
             to.devices.push_back({.id = device.id(),
                                   .healthy = device.healthy(),

@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <cmath>
+
 namespace drover::sdk::wire {
 namespace {
 
@@ -62,6 +64,49 @@ TEST(DeviceWire, StatsComeBackAsTheyWere) {
     devicepb::StatsResponse timed;
     to_proto(groups, &timed);
     EXPECT_GT(from_proto(timed)[0].instances["a"].timestamp_unix_ns, 1'700'000'000'000'000'000);
+}
+
+TEST(DeviceWire, NumbersThatAreNotFiniteAreNotSent) {
+    std::vector<DeviceGroupStats> stats(1);
+    auto& device = stats[0].instances["a"];
+    device.summary = {NAN, 8.0, "W", ""};
+    device.stats.values = {{"hot", {HUGE_VAL, {}, "C", ""}}, {"used", {int64_t{3}, 1e30, "", ""}}};
+    devicepb::StatsResponse message;
+    to_proto(stats, &message);
+    const auto& sent = message.groups(0).instance_stats().at("a");
+    EXPECT_EQ(sent.summary().ShortDebugString(), "unit: \"W\"");
+    ASSERT_EQ(sent.stats().attributes_size(), 1);
+    EXPECT_EQ(sent.stats().attributes().at("used").ShortDebugString(), "int_numerator_val { value: 3 }");
+
+    std::vector<DeviceGroup> groups(1);
+    groups[0].attributes["clock"] = {NAN, "GHz"};
+    devicepb::FingerprintResponse fingerprint;
+    to_proto(groups, &fingerprint);
+    EXPECT_EQ(fingerprint.device_group(0).attributes_size(), 0);
+}
+
+TEST(DeviceWire, NumbersThatAreNotFiniteAreNotAccepted) {
+    devicepb::StatsResponse message;
+    auto& sent = (*message.add_groups()->mutable_instance_stats())["a"];
+    sent.mutable_summary()->mutable_float_numerator_val()->set_value(NAN);
+    auto& values = *sent.mutable_stats()->mutable_attributes();
+    values["cold"].mutable_float_numerator_val()->set_value(-HUGE_VAL);
+    values["load"].mutable_float_numerator_val()->set_value(0.5);
+    values["load"].mutable_float_denominator_val()->set_value(NAN);
+    const auto read = from_proto(message)[0].instances.at("a");
+    EXPECT_EQ(read.summary, StatValue());
+    EXPECT_EQ(read.stats.values, (std::map<std::string, StatValue>{{"load", {0.5, {}, "", ""}}}));
+
+    devicepb::FingerprintResponse devices;
+    (*devices.add_device_group()->mutable_attributes())["clock"].set_float_val(NAN);
+    EXPECT_TRUE(from_proto(devices)[0].attributes.empty());
+    driverpb::FingerprintResponse driver;
+    (*driver.mutable_attributes())["load"].set_float_val(HUGE_VAL);
+    EXPECT_EQ(from_proto(driver).attributes.at("load").text(), "");
+    driverpb::TaskStats task;
+    task.mutable_agg_resource_usage()->mutable_cpu()->set_percent(NAN);
+    task.mutable_agg_resource_usage()->mutable_cpu()->add_measured_fields(driverpb::CPUUsage::PERCENT);
+    EXPECT_FALSE(from_proto(task).total.cpu.percent);
 }
 
 TEST(DeviceWire, DeepStatsAreCutOff) {

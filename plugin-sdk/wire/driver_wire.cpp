@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "plugin-sdk/wire/driver_wire.h"
 
+#include <cmath>
+
 namespace drover::sdk::wire {
 namespace {
 
@@ -177,7 +179,8 @@ void to_proto(const Fingerprint& in, driverpb::FingerprintResponse* out) {
 
 Fingerprint from_proto(const driverpb::FingerprintResponse& in) {
     Fingerprint out;
-    for (const auto& [key, value] : in.attributes()) out.attributes.emplace(key, from_proto(value));
+    for (const auto& [key, value] : in.attributes())  // an attribute without a value is removed from the node
+        out.attributes.emplace(key, std::isfinite(value.float_val()) ? from_proto(value) : Attribute());
     out.health = known_enum(in.health(), 2, Health::Undetected);
     out.description = in.health_description();
     out.error = in.err();

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // TaskStats <-> its message: what was measured is a list of field names on the wire and an optional here.
+#include <cmath>
+
 #include "plugin-sdk/wire/driver_wire.h"
 
 namespace drover::sdk::wire {
@@ -53,7 +55,7 @@ constexpr PressureRow kPressure[] = {
 template <class Rows, class Usage, class Message>
 void write_rows(const Rows& rows, const Usage& in, Message* out) {
     for (const auto& row : rows) {
-        if (!(in.*row.member)) continue;
+        if (!(in.*row.member) || !std::isfinite(*(in.*row.member))) continue;
         (out->*row.set)(*(in.*row.member));
         out->add_measured_fields(row.field);
     }
@@ -63,7 +65,7 @@ template <class Rows, class Usage, class Message>
 void read_rows(const Rows& rows, const Message& in, Usage* out) {
     for (const auto& row : rows)
         for (int field : in.measured_fields())
-            if (field == row.field) out->*row.member = (in.*row.get)();
+            if (field == row.field && std::isfinite((in.*row.get)())) out->*row.member = (in.*row.get)();
 }
 
 void usage_to_proto(const ResourceUsage& in, driverpb::TaskResourceUsage* out) {
@@ -86,6 +88,7 @@ ResourceUsage usage_from_proto(const driverpb::TaskResourceUsage& in) {
     for (const auto& row : kPressure) {
         if (!(in.pressure().*row.has)()) continue;
         const auto& one = (in.pressure().*row.get)();
+        if (!std::isfinite(one.some()) || !std::isfinite(one.full())) continue;
         out.pressure.*row.member = Pressure{one.some(), one.full()};
     }
     return out;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The devices that the scheduler gave the task: each device plugin says what its devices need, and that goes into
-// the task's environment, mounts and device nodes. Runs after the environment is made, before the driver's config is
-// decoded, so that `config` may use those variables. A reservation is nothing that has to be given back; it is
-// stored with the task's id, because a recovery must not ask again: the plugin may be gone, or answer otherwise.
+// The devices that the scheduler gave the task: each device plugin says what its devices need, and that goes
+// into the task's environment, mounts and device nodes. Runs after the environment is made, before the
+// driver's config is decoded, so that `config` may use those variables. The reservation is stored with the
+// task's id, because a recovery must not ask again: the plugin may be gone, or answer otherwise.
 #include <algorithm>
 
 #include "agent/task/hooks/hook.h"

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// DevicePlugin: what an author of a device plugin implements (GPUs, FPGAs, USB sticks, ...): which devices this machine
-// has, what a task needs to use some of them, and how they are doing. serve.h runs it as a plugin process.
+// DevicePlugin: what an author of a device plugin implements (GPUs, FPGAs, USB sticks, ...): which devices
+// this machine has, what a task needs to use some of them, and how they are doing. serve.h runs it as a
+// plugin process.
 //
-// Threads: as for Driver (drover/driver.h): the SDK calls from a pool, every function may block, and several may run at
-// the same time. A device plugin holds nothing of tasks: killed at any instruction, its successor answers the same, and
-// only the ids of devices must be the same ones again.
+// Threads: as for Driver (drover/driver.h): the SDK calls from a pool, every function may block, and several
+// may run at the same time. A device plugin may be killed at any instruction. Its successor must report the
+// same device IDs, and be able to release what it prepared.
 //
-// Errors: the text is what operators and users read. Unavailable and Cancelled mean a dead plugin to hosts, so the SDK
-// sends them as Unknown.
+// Errors: the text is what operators and users read. Unavailable and Cancelled mean a dead plugin to hosts,
+// so the SDK sends them as Unknown.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -113,7 +114,7 @@ struct DeviceGroupStats {
 struct DeviceClaim {
     std::string alloc_id, task_name, job_namespace, job_id;
     std::vector<std::string> device_ids;
-    DeviceShare share = {};
+    DeviceShare share = {};  // the smallest, if the task's shares differ
     friend bool operator==(const DeviceClaim&, const DeviceClaim&) = default;
 };
 
@@ -172,7 +173,8 @@ class DevicePlugin {
     virtual void attach_context(const DeviceContext& /*context*/) {}
 
     // Sets the devices up for a task, before reserve(). Idempotent. An error with Retry::Yes is retried, and
-    // any other fails the task. Nomad never calls this or release_devices().
+    // any other fails the task. Unimplemented also turns release_devices() off, so return success if only
+    // that is needed. Nomad calls neither.
     virtual Status prepare_devices(const DeviceClaim& /*claim*/) {
         return Error(Code::Unimplemented, "the plugin does not prepare devices");
     }
