@@ -28,7 +28,6 @@
 #include "agent/link/node_credentials.h"
 #include "agent/link/remote_cluster.h"
 #include "agent/link/server_link.h"
-#include "agent/logs/logd_client.h"
 #include "agent/memory_protector.h"
 #include "agent/metrics/disk_monitor.h"
 #include "agent/metrics/host_stats.h"
@@ -39,6 +38,7 @@
 #include "agent/node_service.h"
 #include "agent/restore_reporter.h"
 #include "agent/services/node_services.h"
+#include "agent/start_logd.h"
 #include "agent/storage/csi/csi.h"
 #include "agent/storage/volumes/host_volumes.h"
 #include "agent/store/store.h"
@@ -163,12 +163,7 @@ Status ClientAgent::Impl::start() {
     DROVER_CHECK(open_state());
     mount_disk_images(client_.alloc_dir());
     prepare_cgroup_parent(client_);
-    DROVER_TRY(logd_,
-               LogdClient::open(
-                   {.state_dir = client_.state_dir() + "/logd",
-                    .binary = options_.libexec_dir + "/drover-logd",
-                    .cgroup = client_.cgroup_parent().empty() ? "" : client_.cgroup_parent() + "/logd"}));
-    DROVER_CHECK(logd_->ensure_running().context("start drover-logd"));
+    DROVER_TRY(logd_, start_logd(client_, options_.libexec_dir));
 
     auto node = std::make_shared<model::Node>(*options_.node);
     node->set_id(identity_.node_id);
@@ -246,6 +241,7 @@ Status ClientAgent::Impl::start() {
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
     if (options_.shutting_down) registry_->begin_shutdown();
+    device_claims_->begin_releases();
     disks_->start();
     host_->when_settled(kSettleNs, [this] { link_->start(); });
     look_around_later();
@@ -283,9 +279,8 @@ Status ClientAgent::Impl::start_host() {
         options_.node, &options_.node->node_resources().processors().topology());
     DROVER_TRY(host_, PluginHost::start(std::move(host), io_));
     const auto sources = [this] { return host_->devices(); };
-    device_claims_ = std::make_shared<DeviceClaims>(io_, *store_, sources, boot_id_, [this] {
-        change_node([this](model::Node& node) { devices_->apply(node); });
-    });
+    const auto changed = [this] { change_node([this](model::Node& node) { devices_->apply(node); }); };
+    device_claims_ = std::make_shared<DeviceClaims>(io_, *store_, sources, boot_id_, changed);
     devices_ = std::make_unique<DeviceManager>(sources, *device_claims_);
     return {};
 }
@@ -461,9 +456,8 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (end_pool_) end_pool_->join();
     if (removal_pool_) removal_pool_->join();
     if (networks_) networks_->join();
-    if (store_) {
+    if (store_)
         if (auto status = store_->flush(kFlushNs); !status) log::error(kComponent, status.error().message());
-    }
     if (kind == StopKind::Node && logd_)
         for (const auto& stream : logd_->streams()) static_cast<void>(logd_->flush(stream.id, kFlushNs));
     if (kind != StopKind::Orderly && logd_) {
@@ -473,9 +467,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     logd_.reset();  // its thread asks the registry, so it goes first
     if (kind == StopKind::Orderly) return;
     store_.reset();
-    if (kind == StopKind::Dev)
-        for (const auto& path : {client_.alloc_dir(), client_.state_dir()})
-            if (auto status = remove_tree(path); !status) log::warn(kComponent, status.error().message());
+    if (kind == StopKind::Dev) remove_dev_directories(client_);
     kill_log_relays(client_);
     remove_cgroup_parent(client_);
 }

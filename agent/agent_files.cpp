@@ -7,6 +7,7 @@
 #include "agent/common/client_config.h"
 #include "base/files.h"
 #include "base/hidden_paths.h"
+#include "base/log.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -76,6 +77,11 @@ Status check_dev_directories(const ClientOptions& options, const agentconfig::Cl
             return make_error(Code::FailedPrecondition, "{} is not empty; -dev would remove it when it ends",
                               dir);
     return {};
+}
+
+void remove_dev_directories(const agentconfig::Client& client) {
+    for (const auto& path : {client.alloc_dir(), client.state_dir()})
+        if (auto status = remove_tree(path); !status) log::warn("client", status.error().message());
 }
 
 }  // namespace drover::agent

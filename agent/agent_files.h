@@ -21,5 +21,6 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
 
 // Fails in -dev mode if the directories that it removes at its end hold another agent's files.
 Status check_dev_directories(const ClientOptions& options, const agentconfig::Client& client);
+void remove_dev_directories(const agentconfig::Client& client);
 
 }  // namespace drover::agent

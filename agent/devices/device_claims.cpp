@@ -102,6 +102,13 @@ void DeviceClaims::load(const std::vector<std::string>& stored,
     reconcile();
 }
 
+void DeviceClaims::begin_releases(Leftovers leftovers) {
+    const Lock lock(mutex_);
+    leftovers_ = std::move(leftovers);
+    releasing_ = true;
+    reconcile();
+}
+
 void DeviceClaims::stop(int64_t wait_ns) {
     const auto is_releasing = [](const auto& entry) {
         return entry.second->record.ended_at() != 0 && entry.second->problem().empty();
@@ -336,9 +343,12 @@ void DeviceClaims::on_prepared(Claim& claim, const Status& status) {
 void DeviceClaims::advance_release(const ClaimPtr& claim) {
     if (claim->in_call) return;
     if (claim->record.devices().empty()) return erase(*claim);  // all were abandoned
-    if (claim->record.ended_at() == 0 || claim->unsaved > 0 || !is_due(claim->retries)) return;
+    if (!releasing_ || claim->record.ended_at() == 0 || claim->unsaved > 0 || !is_due(claim->retries)) return;
     const auto plugin = find_plugin(claim->record.plugin());
-    if (plugin && plugin->is_running()) {
+    if (may_still_run(claim->record)) {
+        on_released(*claim, Error(Code::FailedPrecondition, "the task's driver has not removed it yet"));
+        wake_at(claim->retries.next_ns);
+    } else if (plugin && plugin->is_running()) {
         claim->retries.plugin_absent_since_ns = 0;
         claim->in_call = claim->record;
         plugin->release(to_plugin_claim(claim->record), handle_with(&DeviceClaims::on_released, claim));
@@ -415,6 +425,12 @@ std::shared_ptr<DeviceSource> DeviceClaims::find_plugin(const std::string& name)
     for (auto& source : sources_())
         if (source->name() == name) return source;
     return nullptr;
+}
+
+bool DeviceClaims::may_still_run(const Record& record) const {
+    const auto prefix = fmt::format("{}/{}/", record.alloc_id(), record.task());
+    return leftovers_ &&
+           std::ranges::any_of(leftovers_(), [&](const auto& id) { return id.starts_with(prefix); });
 }
 
 bool DeviceClaims::is_due(const Retries& retries) {

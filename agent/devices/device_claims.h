@@ -44,6 +44,10 @@ class DeviceClaims : public std::enable_shared_from_this<DeviceClaims> {
     // Resumes the stored claims. One whose allocation is unknown is only reported, since its task may run.
     void load(const std::vector<std::string>& stored,
               const std::function<bool(const std::string&)>& is_known);
+    // Lets releases begin. `leftovers` returns the IDs ("ALLOC/TASK/SUFFIX") of dead tasks that their drivers
+    // have not removed yet, and whose devices must wait. It is called under the lock.
+    using Leftovers = std::function<std::vector<std::string>()>;
+    void begin_releases(Leftovers leftovers = nullptr);
     // Waits up to `wait_ns` for the releases that have not failed, and then makes no more calls.
     void stop(int64_t wait_ns);
 
@@ -113,6 +117,7 @@ class DeviceClaims : public std::enable_shared_from_this<DeviceClaims> {
     const model::AllocatedDeviceResource* find_taken(const Record& wanted) const;
     std::vector<ClaimPtr> claims_of(const Record& task) const;
     std::shared_ptr<DeviceSource> find_plugin(const std::string& name) const;
+    bool may_still_run(const Record& record) const;
     bool is_due(const Retries& retries);
     bool awaits_plugin(Retries& retries);
     void back_off(Retries& retries) const;
@@ -136,6 +141,8 @@ class DeviceClaims : public std::enable_shared_from_this<DeviceClaims> {
     std::map<TaskKey, Start> starts_;
     std::map<TaskKey, Record> adoptions_;  // with the devices whose plugin has not been found yet
     std::string problems_;                 // a summary, to notice changes
+    Leftovers leftovers_;
+    bool releasing_ = false;
     bool stopped_ = false;
 };
 

@@ -66,6 +66,7 @@ class Claims : public testing::Test {
         const auto stored = store_->take_device_claims();
         stored_at_restart_ = stored.size();
         claims_->load(stored, [&](const std::string&) { return allocs_known; });
+        claims_->begin_releases([this] { return leftovers_; });
     }
 
     static Record task(const std::string& alloc_id, const std::string& ids = "0", double share = 0,
@@ -134,7 +135,7 @@ class Claims : public testing::Test {
     std::unique_ptr<Store> store_;
     std::shared_ptr<DeviceClaims> claims_;
     std::map<std::string, Status> results_;
-    std::vector<std::string> events_;
+    std::vector<std::string> events_, leftovers_;
     size_t stored_at_restart_ = 0;
     int changes_ = 0;
 };
@@ -221,6 +222,16 @@ TEST_F(Claims, TheNextTaskWaitsForTheRelease) {
     answer("prepare B 0");
     EXPECT_TRUE(started("B"));
     EXPECT_EQ(events_, std::vector<std::string>{"Waiting for device acme/fpga/a[0] to be released"});
+}
+
+TEST_F(Claims, ATaskThatItsDriverHasNotRemovedKeepsItsDevices) {
+    run(task("A"));
+    leftovers_ = {"A/t/1234", "B/t/1234"};
+    claims_->release(task("A"));
+    expect_no_call();
+    EXPECT_EQ(problem(), "acme/fpga/a[0]: the task's driver has not removed it yet");
+    leftovers_ = {"B/t/1234"};
+    answer("release A 0");
 }
 
 TEST_F(Claims, ARestartedDeadTaskIsPreparedAfterItsRelease) {
