@@ -45,7 +45,6 @@
 #include "agent/task/sign_identity.h"
 #include "agent/wiring.h"
 #include "base/clock.h"
-#include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "fingerprint/fingerprint.h"
