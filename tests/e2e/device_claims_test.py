@@ -138,7 +138,8 @@ class OverdueFingerprint(DeviceCase):
         process, = self.agent.wait_processes(r"sleep 3600", 1)
         began = process_start(process)
         self.set_state("Fingerprint hang")
-        wait_for("the report", lambda: self.health() == ["The plugin's fingerprint has not returned for 30 seconds"] * 2)
+        overdue = "The plugin's fingerprint has not returned for 30 seconds"
+        wait_for("the report", lambda: self.health() == [overdue, overdue])
         self.submit("b")
         self.wait_blocked("b")
         # The agent polls the health of a task's devices as often as it samples their statistics.
