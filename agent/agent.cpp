@@ -18,6 +18,7 @@
 #include "agent/common/host_id.h"
 #include "agent/common/shutdown_limits.h"
 #include "agent/common/strand.h"
+#include "agent/devices/device_claims.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -27,7 +28,6 @@
 #include "agent/link/node_credentials.h"
 #include "agent/link/remote_cluster.h"
 #include "agent/link/server_link.h"
-#include "agent/logs/logd_client.h"
 #include "agent/memory_protector.h"
 #include "agent/metrics/disk_monitor.h"
 #include "agent/metrics/host_stats.h"
@@ -38,13 +38,13 @@
 #include "agent/node_service.h"
 #include "agent/restore_reporter.h"
 #include "agent/services/node_services.h"
+#include "agent/start_logd.h"
 #include "agent/storage/csi/csi.h"
 #include "agent/storage/volumes/host_volumes.h"
 #include "agent/store/store.h"
 #include "agent/task/sign_identity.h"
 #include "agent/wiring.h"
 #include "base/clock.h"
-#include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "fingerprint/fingerprint.h"
@@ -118,6 +118,7 @@ class ClientAgent::Impl {
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
     std::vector<std::thread> threads_;
     std::unique_ptr<PluginHost> host_;
+    std::shared_ptr<DeviceClaims> device_claims_;
     std::unique_ptr<DeviceManager> devices_;
     std::unique_ptr<OpenCall> driver_changes_;
     std::unique_ptr<OpenCall> device_changes_;
@@ -162,12 +163,7 @@ Status ClientAgent::Impl::start() {
     DROVER_CHECK(open_state());
     mount_disk_images(client_.alloc_dir());
     prepare_cgroup_parent(client_);
-    DROVER_TRY(logd_,
-               LogdClient::open(
-                   {.state_dir = client_.state_dir() + "/logd",
-                    .binary = options_.libexec_dir + "/drover-logd",
-                    .cgroup = client_.cgroup_parent().empty() ? "" : client_.cgroup_parent() + "/logd"}));
-    DROVER_CHECK(logd_->ensure_running().context("start drover-logd"));
+    DROVER_TRY(logd_, start_logd(client_, options_.libexec_dir));
 
     auto node = std::make_shared<model::Node>(*options_.node);
     node->set_id(identity_.node_id);
@@ -224,7 +220,8 @@ Status ClientAgent::Impl::start() {
                       .client = client_,
                       .region = options_.config->region(),
                       .boot_id = boot_id_,
-                      .logd_binary = options_.libexec_dir + "/drover-logd"});
+                      .logd_binary = options_.libexec_dir + "/drover-logd",
+                      .device_claims = device_claims_.get()});
     registry_ = std::make_unique<AllocRegistry>(*runner_deps_, collect_rules(client_),
                                                 [this](std::unique_ptr<model::Allocation> update) {
                                                     metrics_->reported(*update);
@@ -238,11 +235,13 @@ Status ClientAgent::Impl::start() {
         with_data_root({client_.state_dir(), client_.alloc_dir()}, *options_.config), *registry_,
         [this] { change_node([this](model::Node& own) { disks_->apply(own); }); });
     make_link();
+    device_claims_->load(store_->take_device_claims(), known);
     make_service();
     task_events_ = host_->on_task_event([this](const auto& event) { registry_->driver_event(event); });
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
     if (options_.shutting_down) registry_->begin_shutdown();
+    device_claims_->begin_releases();
     disks_->start();
     host_->when_settled(kSettleNs, [this] { link_->start(); });
     look_around_later();
@@ -279,7 +278,10 @@ Status ClientAgent::Impl::start_host() {
     host.topology = std::shared_ptr<const model::NodeTopology>(
         options_.node, &options_.node->node_resources().processors().topology());
     DROVER_TRY(host_, PluginHost::start(std::move(host), io_));
-    devices_ = std::make_unique<DeviceManager>([this] { return host_->devices(); });
+    const auto sources = [this] { return host_->devices(); };
+    const auto changed = [this] { change_node([this](model::Node& node) { devices_->apply(node); }); };
+    device_claims_ = std::make_shared<DeviceClaims>(io_, *store_, sources, boot_id_, changed);
+    devices_ = std::make_unique<DeviceManager>(sources, *device_claims_);
     return {};
 }
 
@@ -336,6 +338,7 @@ void ClientAgent::Impl::make_link() {
     callbacks.report = [this, usage = std::make_shared<UsageReporter>(core_mhz(*node()))](auto& report) {
         restores_->refresh();
         report = usage->sample(devices_->stats(), mono_now());
+        device_claims_->report(report);
         disks_->report(report);
         if (options_.report_certificates) options_.report_certificates(report);
     };
@@ -433,6 +436,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     }
     if (services_ && kind != StopKind::Orderly) services_->settle(kFlushNs);
     if (integrations_ && kind == StopKind::Dev) integrations_->tokens()->end_all(kFlushNs);
+    if (device_claims_) device_claims_->stop(kind == StopKind::Orderly ? 0 : kFlushNs);
     if (link_) link_->stop();
     if (registry_) registry_->detach_all();
     driver_changes_.reset();
@@ -449,9 +453,8 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (end_pool_) end_pool_->join();
     if (removal_pool_) removal_pool_->join();
     if (networks_) networks_->join();
-    if (store_) {
+    if (store_)
         if (auto status = store_->flush(kFlushNs); !status) log::error(kComponent, status.error().message());
-    }
     if (kind == StopKind::Node && logd_)
         for (const auto& stream : logd_->streams()) static_cast<void>(logd_->flush(stream.id, kFlushNs));
     if (kind != StopKind::Orderly && logd_) {
@@ -461,9 +464,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     logd_.reset();  // its thread asks the registry, so it goes first
     if (kind == StopKind::Orderly) return;
     store_.reset();
-    if (kind == StopKind::Dev)
-        for (const auto& path : {client_.alloc_dir(), client_.state_dir()})
-            if (auto status = remove_tree(path); !status) log::warn(kComponent, status.error().message());
+    if (kind == StopKind::Dev) remove_dev_directories(client_);
     kill_log_relays(client_);
     remove_cgroup_parent(client_);
 }
