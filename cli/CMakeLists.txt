@@ -87,8 +87,6 @@ drover_room(NAME cli PCH FULL
     plugin/plugin_verbs.cpp
     plugin/run/local_task.cpp
     plugin/run/plugin_run.cpp
-    plugin/run/plugin_session.cpp
-    plugin/run/rpc_trace.cpp
     plugin/run/transcript.cpp
     service/service_commands.cpp
     tools/fmt_files.cpp

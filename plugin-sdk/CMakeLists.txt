@@ -41,23 +41,29 @@ drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
   SRCS
     testing/bench.cpp
     testing/checks_cgroup.cpp
+    testing/checks_claims.cpp
     testing/checks_device.cpp
     testing/checks_driver.cpp
     testing/checks_filesystem.cpp
     testing/checks_launch.cpp
     testing/checks_network.cpp
+    testing/checks_outside.cpp
     testing/checks_process.cpp
     testing/checks_recovery.cpp
+    testing/checks_safety.cpp
     testing/checks_task.cpp
     testing/device_calls.cpp
     testing/exec_session.cpp
     testing/exit_status.cpp
+    testing/outside.cpp
     testing/patience.cpp
     testing/plugin_process.cpp
     testing/probe.cpp
     testing/process_view.cpp
+    testing/rpc.cpp
     testing/streams.cpp
     testing/suite.cpp
+    testing/test_host.cpp
     testing/usage.cpp
 )
 

@@ -176,7 +176,8 @@ std::vector<Command> plugin_check_commands() {
          .synopsis = "Runs the conformance tests against a plugin",
          .usage = "[options] <binary>",
          .description = "Starts a driver or device plugin as an agent would, and tests its handshake, "
-                        "schemas, configuration errors, fingerprint, task lifecycle, recovery after kill -9, "
+                        "schemas, configuration errors, fingerprint, task lifecycle, recovery after kill -9 "
+                        "and outages, "
                         "and leaks over up to 200 tasks. As root, it also tests that tasks get their "
                         "environment, user, limits, mounts, devices, network and output streams. Prints one "
                         "line per check, with the reason if it was skipped, and exits with 1 if any "
@@ -186,7 +187,8 @@ std::vector<Command> plugin_check_commands() {
                     "An HCL file with the test settings. Its plugin block configures the plugin. The blocks "
                     "task \"running\" and task \"ending\" hold the config of a long-running task and of one "
                     "that exits (with exit_code, stdout and user). The exec block names a command to run in "
-                    "the running task. A skip block disables a check. "
+                    "the running task. The outside block has commands that make the plugin's external system "
+                    "fail. A skip block disables a check. "
                     "The bundled raw_exec, exec and java drivers need no file."},
                    {"run", kText, "Run only the checks whose name contains this string."},
                    {"verbose", kBool, "Print the plugin's stderr after each check, not only if it dies."},

@@ -17,6 +17,7 @@ namespace {
 using sdk::testing::ConfigSource;
 using sdk::testing::SuiteConfig;
 using sdk::testing::SuiteExec;
+using sdk::testing::SuiteOutside;
 using sdk::testing::SuiteTask;
 
 ConfigSource by_schema(std::shared_ptr<const model::MapValue> config) {
@@ -32,13 +33,21 @@ class Reader {
 
     SuiteConfig read(const hcl::Body& body) {
         SuiteConfig out;
-        const auto content =
-            body.content({.attributes = {},
-                          .blocks = {{"plugin", {}}, {"task", {"name"}}, {"exec", {}}, {"skip", {"check"}}}},
-                         diagnostics_);
+        // With a label, the block has the form that it has in an agent's configuration.
+        hcl::BlockSchema plugin{"plugin", {}};
+        for (const hcl::Block& block : body.everything(diagnostics_).blocks)
+            if (block.type == "plugin" && !block.labels.empty()) plugin.label_names = {"name"};
+        const auto content = body.content(
+            {.attributes = {},
+             .blocks = {plugin, {"task", {"name"}}, {"exec", {}}, {"skip", {"check"}}, {"outside", {}}}},
+            diagnostics_);
         for (const hcl::Block& block : content.blocks) {
-            if (block.type == "plugin")
-                out.plugin = config(block);
+            if (block.type == "plugin" && block.labels.empty())
+                out.plugin = unlabelled_plugin(block);
+            else if (block.type == "plugin")
+                agent_plugin(block, out);
+            else if (block.type == "outside")
+                out.outside = outside(block);
             else if (block.type == "exec")
                 out.exec = exec(block);
             else if (block.type == "skip")
@@ -67,6 +76,38 @@ class Reader {
         return by_schema(std::move(values));
     }
 
+    void agent_plugin(const hcl::Block& block, SuiteConfig& out) {
+        const auto content =
+            block.body->content({.attributes = {{"args"}}, .blocks = {{"config", {}}}}, diagnostics_);
+        out.args = texts(content, "args");
+        for (const hcl::Block& nested : content.blocks) out.plugin = config(nested);
+    }
+
+    // A lone config block is the agent's form too, unless the plugin has a setting of that name.
+    ConfigSource unlabelled_plugin(const hcl::Block& block) {
+        const auto all = block.body->everything(diagnostics_);
+        if (!all.attributes.empty() || all.blocks.size() != 1 || all.blocks[0].type != "config")
+            return config(block);
+        return [whole = config(block), nested = config(all.blocks[0])](const sdk::HclSpec& spec) {
+            return (spec.attributes.contains("config") ? whole : nested)(spec);
+        };
+    }
+
+    SuiteOutside outside(const hcl::Block& block) {
+        const auto content = block.body->content(
+            {.attributes = {{"disconnect"}, {"reconnect"}, {"pause"}, {"resume"}, {"count"}}, .blocks = {}},
+            diagnostics_);
+        const SuiteOutside out{text(content, "disconnect"), text(content, "reconnect"),
+                               text(content, "pause"), text(content, "resume"), text(content, "count")};
+        if (out.disconnect.empty() != out.reconnect.empty())
+            diagnostics_.error("Missing command", "Expected both disconnect and reconnect, found one.",
+                               block.def_range);
+        if (out.pause.empty() != out.resume.empty())
+            diagnostics_.error("Missing command", "Expected both pause and resume, found one.",
+                               block.def_range);
+        return out;
+    }
+
     // Null when it is absent, or an error was said.
     hcl::Value value(const hcl::BodyContent& content, const std::string& name, const hcl::Type& type) {
         const hcl::Attribute* attribute = content.attribute(name);
@@ -80,6 +121,14 @@ class Reader {
     std::string text(const hcl::BodyContent& content, const std::string& name) {
         const hcl::Value found = value(content, name, hcl::Type::string());
         return found.is_null() || !found.is_known() ? "" : found.as_string();
+    }
+    std::vector<std::string> texts(const hcl::BodyContent& content, const std::string& name) {
+        std::vector<std::string> out;
+        const hcl::Value list = value(content, name, hcl::Type::list(hcl::Type::string()));
+        if (!list.is_null() && list.is_wholly_known())
+            for (const hcl::Value& word : list.as_sequence())
+                out.push_back(word.is_null() ? "" : word.as_string());
+        return out;
     }
     int32_t exit_code(const hcl::BodyContent& content) {
         const hcl::Value found = value(content, "exit_code", hcl::Type::number());
@@ -123,10 +172,7 @@ class Reader {
         const auto content = block.body->content(
             {.attributes = {{"command", true}, {"exit_code"}, {"stdout"}}, .blocks = {}}, diagnostics_);
         SuiteExec out;
-        const hcl::Value command = value(content, "command", hcl::Type::list(hcl::Type::string()));
-        if (!command.is_null() && command.is_wholly_known())
-            for (const hcl::Value& word : command.as_sequence())
-                out.command.push_back(word.is_null() ? "" : word.as_string());
+        out.command = texts(content, "command");
         if (out.command.empty())
             diagnostics_.error("Missing command", "Expected a list with a program and its arguments.",
                                block.def_range);

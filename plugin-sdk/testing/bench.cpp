@@ -84,6 +84,7 @@ Bench::~Bench() {
 LaunchOptions Bench::launch_options() {
     LaunchOptions out;
     out.binary = options_.binary;
+    out.args = config_.args;
     out.env = inherited_environment();
     out.env["PLUGIN_MIN_PORT"] = "10000";
     out.env["PLUGIN_MAX_PORT"] = "25000";
@@ -124,6 +125,11 @@ Result<PluginProcess*> Bench::plugin() {
     DROVER_TRY(auto launched, another());
     DROVER_CHECK(configure(*launched, true).context("SetConfig"));
     plugin_ = std::move(launched);
+    return plugin_.get();
+}
+
+Result<PluginProcess*> Bench::running() {
+    if (!plugin_ || !lives(plugin_->pid())) return Error(Code::Unavailable, "the plugin is not running");
     return plugin_.get();
 }
 

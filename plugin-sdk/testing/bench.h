@@ -56,6 +56,7 @@ class Bench {
     LaunchOptions launch_options();
     // The live, configured instance; launches it when there is none or the last one has died.
     Result<PluginProcess*> plugin();
+    Result<PluginProcess*> running();                  // like plugin(), but fails instead of launching it
     Result<PluginProcess*> relaunch_after_kill();      // SIGKILL to the one, a successor configured
     Result<std::unique_ptr<PluginProcess>> another();  // one more beside it, not configured
     Status configure(PluginProcess& plugin, bool with_agent);
@@ -78,10 +79,13 @@ class Bench {
     Result<StartedTask> start(const SuiteTask& task);
     Status forget(const std::string& task_id);  // DestroyTask with force, and its pipes
     Status forget_all();
+    bool has_tasks() const { return !tasks_.empty(); }
     std::string printed(const std::string& task_id);  // what the task has written to stdout so far
     std::string printed_to_stderr(const std::string& task_id);
     // The process name that Probe found for the running task; empty if the task has no local process.
     std::optional<std::string>& workload_name() { return workload_name_; }
+    // Caches the result of copies_are_visible().
+    std::optional<Verdict>& copies_visible() { return copies_visible_; }
     // The task's process, when the driver tells its id in InspectTask's attributes.
     pid_t task_pid(const std::string& task_id);
     // Also of one that is no descendant of ours: a container is its daemon's.
@@ -114,6 +118,7 @@ class Bench {
     std::optional<int> death_;
     off_t stderr_taken_ = 0;
     std::optional<std::string> workload_name_;
+    std::optional<Verdict> copies_visible_;
     std::unique_ptr<PluginProcess> plugin_;
     std::map<std::string, Pipes> tasks_;
     int tasks_made_ = 0;
@@ -141,7 +146,10 @@ const std::vector<Check>& process_checks();
 const std::vector<Check>& filesystem_checks();
 const std::vector<Check>& network_checks();
 const std::vector<Check>& cgroup_checks();
+const std::vector<Check>& safety_checks();
+const std::vector<Check>& outside_checks();
 const std::vector<Check>& recovery_checks();
 const std::vector<Check>& device_checks();
+const std::vector<Check>& claim_checks();
 
 }  // namespace drover::sdk::testing

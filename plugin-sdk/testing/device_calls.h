@@ -5,30 +5,26 @@
 #include <vector>
 
 #include "drover/device.h"
-
-namespace grpc {
-class Channel;
-}
+#include "plugin-sdk/testing/rpc.h"
 
 namespace drover::sdk::testing {
 
 // The Fingerprint stream, held open.
-class DeviceFingerprint {
+class DeviceFingerprint : public Rpc<std::vector<DeviceGroup>> {
  public:
-    explicit DeviceFingerprint(const std::shared_ptr<grpc::Channel>& channel);
-    ~DeviceFingerprint();
-    // The next message; the stream's status when it has ended (an orderly end is Cancelled).
-    Result<std::vector<DeviceGroup>> next();
-
- private:
-    struct Impl;
-    std::unique_ptr<Impl> impl_;
+    explicit DeviceFingerprint(const Channel& channel, std::optional<int64_t> timeout_ns = {});
+    Result<std::vector<DeviceGroup>> next() { return result(); }
 };
 
-Result<DeviceReservation> reserve(const std::shared_ptr<grpc::Channel>& channel,
-                                  const std::vector<std::string>& ids, const DeviceShare& share = {});
+Result<DeviceReservation> reserve(const Channel& channel, const std::vector<std::string>& ids,
+                                  const DeviceShare& share = {});
+Status prepare(const Channel& channel, const DeviceClaim& claim);
+Status release(const Channel& channel, const DeviceClaim& claim);
+std::unique_ptr<Rpc<std::vector<DeviceGroupStats>>> open_device_stats(const Channel& channel,
+                                                                      int64_t interval_ns,
+                                                                      int64_t timeout_ns);
 // The first `samples` messages of the stream.
-Result<std::vector<std::vector<DeviceGroupStats>>> device_stats(const std::shared_ptr<grpc::Channel>& channel,
-                                                                int64_t interval_ns, size_t samples);
+Result<std::vector<std::vector<DeviceGroupStats>>> device_stats(const Channel& channel, int64_t interval_ns,
+                                                                size_t samples);
 
 }  // namespace drover::sdk::testing

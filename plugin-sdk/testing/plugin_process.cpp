@@ -7,23 +7,20 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include <condition_variable>
-#include <mutex>
-
 #include "base/clock.h"
 #include "base/fd.h"
 #include "base/files.h"
+#include "base/ip_address.h"
 #include "base/launch.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "plugin-sdk/server/handshake.h"
 #include "plugin-sdk/testing/exit_status.h"
 #include "plugin-sdk/testing/patience.h"
-#include "plugin-sdk/wire/driver_wire.h"
-#include "proto/plugin/base.grpc.pb.h"
-#include "proto/plugin/driver.grpc.pb.h"
-#include "proto/plugin/goplugin.grpc.pb.h"
-#include "proto/plugin/health.grpc.pb.h"
+#include "plugin-sdk/testing/rpc_wire.h"
+#include "plugin-sdk/testing/streams.h"
+#include "proto/plugin/goplugin.pb.h"
+#include "proto/plugin/health.pb.h"
 
 namespace drover::sdk::testing {
 
@@ -33,7 +30,7 @@ namespace driverpb = wire::driverpb;
 namespace {
 
 constexpr size_t kPrintedMax = 64 * 1024;
-constexpr int64_t kStartNs = 2 * kMinute;  // of a task, whose image may have to be fetched first
+constexpr int kInterruptPollMs = 10;
 
 struct Spawned {
     pid_t pid = 0;
@@ -54,25 +51,35 @@ Result<Spawned> spawn(const LaunchOptions& options) {
         errors.reset(::open(options.stderr_path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
         if (!errors) return Error::from_errno(options.stderr_path);
     }
-    // In our session: who interrupts a test from a terminal ends the plugin too.
-    DROVER_TRY(const Launched child, launch({.argv = {options.binary},
-                                             .environment = &lines,
-                                             .descriptors = {-1, writer.get(), errors.get()},
-                                             .session = false}));
+    Launch process{.argv = {options.binary},
+                   .environment = &lines,
+                   .descriptors = {-1, writer.get(), errors.get()},
+                   .session = options.own_session && !options.gdb,
+                   .death_signal = options.own_session ? SIGKILL : 0};
+    process.argv.insert(process.argv.end(), options.args.begin(), options.args.end());
+    if (options.gdb) {
+        std::string args = "set args </dev/null >&3 2>&4 3>&- 4>&-";
+        for (const std::string& arg : options.args) args += " '" + replace_all(arg, "'", "'\\''") + "'";
+        process.argv = {"gdb", "-quiet", "-ex", "set print thread-events off", "-ex", args, options.binary};
+        process.descriptors = {0, 1, 2, writer.get(), errors.get()};
+    }
+    auto started = launch(process);
+    if (options.gdb) started = std::move(started).context("-gdb needs gdb in PATH");
+    DROVER_TRY(const Launched child, std::move(started));
     return Spawned{child.pid, std::move(reader)};
 }
 
 // Up to a line's end, or the end of the pipe.
-Result<std::string> read_line(int fd, int64_t timeout_ns) {
+Result<std::string> read_line(int fd, int64_t timeout_ns, const CallHooks& hooks) {
     std::string text;
     for (int64_t deadline = mono_now() + timeout_ns;;) {
-        int64_t left = (deadline - mono_now()) / kMillisecond;
         pollfd wait{fd, POLLIN, 0};
-        const int ready = left > 0 ? ::poll(&wait, 1, static_cast<int>(left)) : 0;
-        if (ready < 0 && errno == EINTR) continue;
-        if (ready == 0)
+        if (::poll(&wait, 1, kInterruptPollMs) <= 0) {
+            if (hooks.interrupted && hooks.interrupted()) return Error(Code::Cancelled, "interrupted");
+            if (mono_now() < deadline) continue;
             return make_error(Code::DeadlineExceeded, "no line from the plugin after {}, only \"{}\"",
                               format_duration(timeout_ns), text);
+        }
         char byte;
         ssize_t n = ::read(fd, &byte, 1);
         if (n < 0 && errno == EINTR) continue;
@@ -86,95 +93,76 @@ Result<std::string> read_line(int fd, int64_t timeout_ns) {
 }
 
 // By the process, not by the end of its output: what it started may hold that open.
-Result<int> wait_for_end(pid_t pid, int64_t timeout_ns) {
+Result<int> wait_for_end(pid_t pid, int64_t timeout_ns, const CallHooks& hooks) {
     UniqueFd process(sys::pidfd_open(pid));
-    if (process && !eventually([&] { return sys::pidfd_exited(process.get(), 0); }, timeout_ns))
+    const auto exited = [&] { return !process || sys::pidfd_exited(process.get(), 0); };
+    eventually([&] { return exited() || (hooks.interrupted && hooks.interrupted()); }, timeout_ns);
+    if (!exited())
         return make_error(Code::DeadlineExceeded, "the process still runs after {}", format_duration(timeout_ns));
     return reap(pid);
 }
 
-void set_deadline(grpc::ClientContext& context, int64_t timeout_ns) {
-    context.set_deadline(std::chrono::system_clock::now() + std::chrono::microseconds(timeout_ns / 1000));
+bool is_loopback_address(const std::string& address) {
+    const std::string host = address.substr(0, address.rfind(':'));
+    const std::string bytes = ip_address_bytes(host);
+    return host == "[::1]" || (bytes.size() == 4 && bytes[0] == 127);
 }
 
-Status to_result(const grpc::Status& status) {
-    if (status.ok()) return {};
-    return wire::from_status(status);
+template <class Request>
+Request task_request(const std::string& task_id) {
+    Request request;
+    request.set_task_id(task_id);
+    return request;
 }
 
 }  // namespace
 
-struct PluginProcess::Impl {
-    pid_t pid = 0;
-    bool running = false;
-    std::function<void(int)> on_death;
-    UniqueFd out;
-    std::string line;
-    int64_t launch_ns = 0;
-    int64_t call_ns = 30 * kSecond;
-    std::string printed;
-    std::string socket;
-    std::string socket_dir;  // PLUGIN_UNIX_SOCKET_DIR
-    std::shared_ptr<grpc::Channel> channel;
-    std::unique_ptr<basepb::BasePlugin::Stub> base;
-    std::unique_ptr<driverpb::Driver::Stub> driver;
-
-    template <class Stub, class Request, class Response>
-    Status call(Stub* stub, grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*),
-                const Request& request, Response* response, int64_t timeout_ns = 0) {
-        grpc::ClientContext context;
-        set_deadline(context, timeout_ns > 0 ? timeout_ns : call_ns);
-        return to_result((stub->*method)(&context, request, response));
-    }
-};
-
-PluginProcess::PluginProcess(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-
 PluginProcess::~PluginProcess() {
-    if (impl_->running) kill();
-    impl_->channel.reset();
-    if (size_t slash = impl_->socket.rfind('/'); slash != std::string::npos && slash > 0) {
-        ::unlink(impl_->socket.c_str());
+    if (running_) kill();
+    if (size_t slash = socket_.rfind('/'); slash != std::string::npos && slash > 0) {
+        ::unlink(socket_.c_str());
         // Plugins of ours make a directory for it; others put it straight into the one they were given.
-        const std::string dir = impl_->socket.substr(0, slash);
-        if (dir != impl_->socket_dir) ::rmdir(dir.c_str());
+        const std::string dir = socket_.substr(0, slash);
+        const auto given = options_.env.find("PLUGIN_UNIX_SOCKET_DIR");
+        if (given == options_.env.end() || dir != given->second) ::rmdir(dir.c_str());
     }
 }
 
 Result<std::unique_ptr<PluginProcess>> PluginProcess::launch(const LaunchOptions& options) {
     DROVER_TRY(Spawned spawned, spawn(options));
-    auto impl = std::make_unique<Impl>();
-    impl->pid = spawned.pid;
-    impl->running = true;
-    impl->on_death = options.on_death;
-    impl->out = std::move(spawned.out);
-    impl->call_ns = options.call_timeout_ns;
-    if (auto dir = options.env.find("PLUGIN_UNIX_SOCKET_DIR"); dir != options.env.end()) impl->socket_dir = dir->second;
+    std::unique_ptr<PluginProcess> plugin(new PluginProcess(options));
+    plugin->pid_ = spawned.pid;
+    plugin->running_ = true;
+    plugin->out_ = std::move(spawned.out);
+    DROVER_CHECK(plugin->connect());
+    return plugin;
+}
+
+Status PluginProcess::connect() {
     const int64_t begun = mono_now();
-    std::unique_ptr<PluginProcess> plugin(new PluginProcess(std::move(impl)));
-    Impl& self = *plugin->impl_;
-    DROVER_TRY(self.line, read_line(self.out.get(), options.call_timeout_ns));
-    self.launch_ns = mono_now() - begun;
-    auto parts = split(trim(self.line), '|');
-    const bool tcp = parts.size() >= 5 && parts[2] == "tcp";
+    DROVER_TRY(line_, read_line(out_.get(), options_.call_timeout_ns, options_.hooks));
+    launch_ns_ = mono_now() - begun;
+    auto parts = split(trim(line_), '|');
+    const bool tcp = parts.size() >= 5 && parts[2] == "tcp" && is_loopback_address(parts[3]);
     if (parts.size() < 5 || parts[0] != "1" || parts[1] != "2" || !(tcp || parts[2] == "unix") || parts[4] != "grpc")
         return make_error(Code::InvalidArgument, "handshake: expected 1|2|unix|<path>|grpc|, found \"{}\"",
-                          trim(self.line));
-    if (!tcp) self.socket = parts[3];
+                          trim(line_));
+    if (!tcp) socket_ = parts[3];
     grpc::ChannelArguments arguments;
     arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, "localhost");
     arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
     arguments.SetInt(GRPC_ARG_MAX_METADATA_SIZE, 16 << 20);  // as hosts do
-    self.channel = grpc::CreateCustomChannel(tcp ? parts[3] : grpc_address(self.socket),
-                                             grpc::InsecureChannelCredentials(), arguments);
-    self.base = basepb::BasePlugin::NewStub(self.channel);
-    self.driver = driverpb::Driver::NewStub(self.channel);
-    return plugin;
+    arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+    arguments.SetMaxReceiveMessageSize(64 << 20);
+    channel_ = {grpc::CreateCustomChannel(tcp ? parts[3] : grpc_address(socket_),
+                                          grpc::InsecureChannelCredentials(), arguments),
+                options_.call_timeout_ns, options_.hooks};
+    return {};
 }
 
 Result<int> PluginProcess::run_to_end(const LaunchOptions& options, std::string* output) {
     DROVER_TRY(Spawned spawned, spawn(options));
-    auto status = wait_for_end(spawned.pid, options.call_timeout_ns);
+    auto status = wait_for_end(spawned.pid, options.call_timeout_ns, options.hooks);
     if (!status) {
         ::kill(spawned.pid, SIGKILL);
         reap(spawned.pid);
@@ -188,51 +176,44 @@ Result<int> PluginProcess::run_to_end(const LaunchOptions& options, std::string*
     return status;
 }
 
-pid_t PluginProcess::pid() const { return impl_->pid; }
-const std::string& PluginProcess::handshake() const { return impl_->line; }
-int64_t PluginProcess::launch_ns() const { return impl_->launch_ns; }
-const std::string& PluginProcess::socket() const { return impl_->socket; }
-
 std::string PluginProcess::printed_after_handshake() {
-    pollfd wait{impl_->out.get(), POLLIN, 0};
+    pollfd wait{out_.get(), POLLIN, 0};
     char bytes[1024];
     for (size_t read = 0; read < kPrintedMax && ::poll(&wait, 1, 0) > 0;) {
-        const ssize_t n = ::read(impl_->out.get(), bytes, sizeof bytes);
+        const ssize_t n = ::read(out_.get(), bytes, sizeof bytes);
         if (n <= 0) break;
         read += static_cast<size_t>(n);
-        if (impl_->printed.size() < kPrintedMax) impl_->printed.append(bytes, static_cast<size_t>(n));
+        if (printed_.size() < kPrintedMax) printed_.append(bytes, static_cast<size_t>(n));
     }
-    return impl_->printed;
+    return printed_;
 }
 
 void PluginProcess::kill() {
-    if (const auto status = kill_and_reap(impl_->pid); status && impl_->on_death) impl_->on_death(*status);
-    impl_->running = false;
+    if (!std::exchange(running_, false)) return;
+    if (options_.gdb && ::kill(pid_, SIGTERM) == 0)  // lets gdb restore the terminal
+        eventually([this] { return sys::read_proc_stat(pid_).state == 'Z'; });
+    if (const auto status = kill_and_reap(pid_); status && options_.on_death) options_.on_death(*status);
 }
 
 Result<int> PluginProcess::shutdown(int64_t timeout_ns) {
-    auto stub = plugin::GRPCController::NewStub(impl_->channel);
-    plugin::Empty empty, reply;
     // The process may be gone before its answer is here: only its end counts.
-    (void)impl_->call(stub.get(), &plugin::GRPCController::Stub::Shutdown, empty, &reply, timeout_ns);
-    DROVER_TRY(int status, wait_for_end(impl_->pid, timeout_ns));
-    impl_->running = false;
-    if (is_signal_status(status) && impl_->on_death) impl_->on_death(status);
+    (void)call_rpc(channel_, "plugin.GRPCController.Shutdown", plugin::Empty(), timeout_ns);
+    DROVER_TRY(int status, wait_for_end(pid_, timeout_ns, options_.hooks));
+    running_ = false;
+    if (is_signal_status(status) && options_.on_death) options_.on_death(status);
     return status;
 }
 
 Result<PluginInfo> PluginProcess::info() {
-    basepb::PluginInfoResponse response;
-    DROVER_CHECK(
-        impl_->call(impl_->base.get(), &basepb::BasePlugin::Stub::PluginInfo, basepb::PluginInfoRequest(), &response));
-    return wire::from_proto(response);
+    return call_rpc<PluginInfo, basepb::PluginInfoResponse>(channel_, kBaseService + "PluginInfo",
+                                                            basepb::PluginInfoRequest());
 }
 
 Result<std::optional<HclSpec>> PluginProcess::config_schema() {
-    basepb::ConfigSchemaResponse response;
-    DROVER_CHECK(impl_->call(impl_->base.get(), &basepb::BasePlugin::Stub::ConfigSchema, basepb::ConfigSchemaRequest(),
-                             &response));
-    if (!response.has_spec()) return std::optional<HclSpec>();
+    DROVER_TRY(const auto response,
+               call_rpc<basepb::ConfigSchemaResponse>(channel_, kBaseService + "ConfigSchema",
+                                                      basepb::ConfigSchemaRequest()));
+    if (response.spec().block_case() == wire::hclspecpb::Spec::BLOCK_NOT_SET) return std::optional<HclSpec>();
     DROVER_TRY(HclSpec spec, wire::from_proto(response.spec()));
     return std::optional<HclSpec>(std::move(spec));
 }
@@ -242,116 +223,71 @@ Status PluginProcess::set_config(const std::string& msgpack, const std::optional
     request.set_msgpack_config(msgpack);
     request.set_plugin_api_version(wire::kApiVersion);
     if (agent) wire::to_proto(*agent, request.mutable_nomad_config());
-    basepb::SetConfigResponse response;
-    return impl_->call(impl_->base.get(), &basepb::BasePlugin::Stub::SetConfig, request, &response);
+    return call_rpc(channel_, kBaseService + "SetConfig", request);
+}
+
+Status PluginProcess::init() {
+    const Status status = call_rpc(channel_, kDriverService + "Init", driverpb::InitRequest());
+    return !status && status.error().code() == Code::Unimplemented ? Status() : status;
 }
 
 Result<HclSpec> PluginProcess::task_config_schema() {
-    driverpb::TaskConfigSchemaResponse response;
-    DROVER_CHECK(impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::TaskConfigSchema,
-                             driverpb::TaskConfigSchemaRequest(), &response));
+    DROVER_TRY(const auto response,
+               call_rpc<driverpb::TaskConfigSchemaResponse>(channel_, kDriverService + "TaskConfigSchema",
+                                                            driverpb::TaskConfigSchemaRequest()));
     return wire::from_proto(response.spec());
 }
 
 Result<Capabilities> PluginProcess::capabilities() {
-    driverpb::CapabilitiesResponse response;
-    DROVER_CHECK(impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::Capabilities,
-                             driverpb::CapabilitiesRequest(), &response));
+    DROVER_TRY(const auto response,
+               call_rpc<driverpb::CapabilitiesResponse>(channel_, kDriverService + "Capabilities",
+                                                        driverpb::CapabilitiesRequest()));
     return wire::from_proto(response.capabilities());
 }
 
+std::unique_ptr<Rpc<Fingerprint>> PluginProcess::open_fingerprint(int64_t timeout_ns) {
+    return begin_rpc<Fingerprint, driverpb::FingerprintResponse>(channel_, kDriverService + "Fingerprint",
+                                                                 driverpb::FingerprintRequest(), timeout_ns);
+}
+
 Result<Fingerprint> PluginProcess::fingerprint() {
-    grpc::ClientContext context;
-    set_deadline(context, impl_->call_ns);
-    auto stream = impl_->driver->Fingerprint(&context, driverpb::FingerprintRequest());
-    driverpb::FingerprintResponse message;
-    if (!stream->Read(&message)) return wire::from_status(stream->Finish());
-    context.TryCancel();
-    (void)stream->Finish();
-    return wire::from_proto(message);
+    return open_fingerprint(channel_.timeout_ns)->result();
 }
 
 Result<bool> PluginProcess::healthy() {
-    auto stub = grpc::health::v1::Health::NewStub(impl_->channel);
+    using Response = grpc::health::v1::HealthCheckResponse;
     grpc::health::v1::HealthCheckRequest request;
     request.set_service("plugin");
-    grpc::health::v1::HealthCheckResponse response;
-    DROVER_CHECK(impl_->call(stub.get(), &grpc::health::v1::Health::Stub::Check, request, &response));
-    return response.status() == grpc::health::v1::HealthCheckResponse::SERVING;
+    DROVER_TRY(const auto response, call_rpc<Response>(channel_, "grpc.health.v1.Health.Check", request));
+    return response.status() == Response::SERVING;
+}
+
+std::unique_ptr<Rpc<StartedTask>> PluginProcess::begin_start(const TaskConfig& config,
+                                                             std::optional<int64_t> timeout_ns) {
+    driverpb::StartTaskRequest request;
+    wire::to_proto(config, request.mutable_task());
+    return begin_rpc<StartedTask, driverpb::StartTaskResponse>(
+        channel_, kDriverService + "StartTask", request,
+        timeout_ns.value_or(std::max(channel_.timeout_ns, options_.start_timeout_ns)));
 }
 
 Result<StartedTask> PluginProcess::start_task(const TaskConfig& config) {
-    driverpb::StartTaskRequest request;
-    wire::to_proto(config, request.mutable_task());
-    driverpb::StartTaskResponse response;
-    DROVER_CHECK(impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::StartTask, request, &response,
-                             std::max(impl_->call_ns, kStartNs)));
-    return wire::from_proto(response);
+    return begin_start(config)->result();
 }
 
 Status PluginProcess::recover_task(const TaskHandle& handle) {
     driverpb::RecoverTaskRequest request;
     wire::to_proto(handle, request.mutable_handle());
-    driverpb::RecoverTaskResponse response;
-    return impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::RecoverTask, request, &response);
-}
-
-Result<ExitResult> PluginProcess::wait_task(const std::string& task_id, int64_t timeout_ns) {
-    driverpb::WaitTaskRequest request;
-    request.set_task_id(task_id);
-    driverpb::WaitTaskResponse response;
-    DROVER_CHECK(impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::WaitTask, request, &response, timeout_ns));
-    return wire::from_proto(response);
-}
-
-struct TaskWait::Call {
-    grpc::ClientContext context;
-    driverpb::WaitTaskRequest request;
-    driverpb::WaitTaskResponse response;
-    std::mutex mutex;
-    std::condition_variable changed;
-    std::optional<grpc::Status> status;
-
-    const grpc::Status& wait() {
-        std::unique_lock lock(mutex);
-        changed.wait(lock, [this] { return status.has_value(); });
-        return *status;
-    }
-};
-
-TaskWait::TaskWait(std::unique_ptr<Call> call) : call_(std::move(call)) {}
-
-TaskWait::~TaskWait() {
-    cancel();
-    call_->wait();
-}
-
-bool TaskWait::answered() const {
-    std::lock_guard lock(call_->mutex);
-    return call_->status.has_value();
-}
-
-void TaskWait::cancel() {
-    call_->context.TryCancel();
-}
-
-Result<ExitResult> TaskWait::result() {
-    DROVER_CHECK(to_result(call_->wait()));
-    return wire::from_proto(call_->response);
+    return call_rpc(channel_, kDriverService + "RecoverTask", request);
 }
 
 std::unique_ptr<TaskWait> PluginProcess::begin_wait(const std::string& task_id, int64_t timeout_ns) {
-    auto owned = std::make_unique<TaskWait::Call>();
-    TaskWait::Call* call = owned.get();
-    call->request.set_task_id(task_id);
-    set_deadline(call->context, timeout_ns);
-    auto answered = [call](grpc::Status status) {
-        std::lock_guard lock(call->mutex);
-        call->status = std::move(status);
-        call->changed.notify_all();
-    };
-    impl_->driver->async()->WaitTask(&call->context, &call->request, &call->response, answered);
-    return std::unique_ptr<TaskWait>(new TaskWait(std::move(owned)));
+    return begin_rpc<ExitResult, driverpb::WaitTaskResponse>(
+        channel_, kDriverService + "WaitTask", task_request<driverpb::WaitTaskRequest>(task_id), timeout_ns);
+}
+
+Result<ExitResult> PluginProcess::wait_task(const std::string& task_id, int64_t timeout_ns) {
+    return begin_wait(task_id, timeout_ns > 0 ? timeout_ns : channel_.timeout_ns)->result();
 }
 
 Result<std::vector<ExitResult>> PluginProcess::wait_many(const std::vector<std::string>& task_ids,
@@ -370,124 +306,104 @@ Result<std::vector<ExitResult>> PluginProcess::wait_many(const std::vector<std::
     return results;
 }
 
-Status PluginProcess::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
-    driverpb::StopTaskRequest request;
-    request.set_task_id(task_id);
+std::unique_ptr<Rpc<void>> PluginProcess::begin_stop(const std::string& task_id, int64_t timeout_ns,
+                                                     const std::string& signal) {
+    auto request = task_request<driverpb::StopTaskRequest>(task_id);
     *request.mutable_timeout() = wire::duration_to_proto(timeout_ns);
     request.set_signal(signal);
-    driverpb::StopTaskResponse response;
-    return impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::StopTask, request, &response,
-                       impl_->call_ns + timeout_ns);
+    return begin_rpc(channel_, kDriverService + "StopTask", request, channel_.timeout_ns + timeout_ns);
+}
+
+Status PluginProcess::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
+    return begin_stop(task_id, timeout_ns, signal)->result();
 }
 
 Status PluginProcess::destroy_task(const std::string& task_id, bool force) {
-    driverpb::DestroyTaskRequest request;
-    request.set_task_id(task_id);
+    auto request = task_request<driverpb::DestroyTaskRequest>(task_id);
     request.set_force(force);
-    driverpb::DestroyTaskResponse response;
-    return impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::DestroyTask, request, &response);
+    return call_rpc(channel_, kDriverService + "DestroyTask", request);
+}
+
+Result<std::vector<std::string>> PluginProcess::list_tasks() {
+    DROVER_TRY(const auto response,
+               call_rpc<driverpb::ListTasksResponse>(channel_, kDriverService + "ListTasks",
+                                                     driverpb::ListTasksRequest()));
+    return std::vector<std::string>(response.task_ids().begin(), response.task_ids().end());
 }
 
 Result<TaskStatus> PluginProcess::inspect_task(const std::string& task_id) {
-    driverpb::InspectTaskRequest request;
-    request.set_task_id(task_id);
-    driverpb::InspectTaskResponse response;
-    DROVER_CHECK(impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::InspectTask, request, &response));
-    return wire::from_proto(response);
+    return call_rpc<TaskStatus, driverpb::InspectTaskResponse>(
+        channel_, kDriverService + "InspectTask", task_request<driverpb::InspectTaskRequest>(task_id));
+}
+
+std::unique_ptr<Rpc<TaskStats>> PluginProcess::open_task_stats(const std::string& task_id,
+                                                               int64_t interval_ns, int64_t timeout_ns) {
+    auto request = task_request<driverpb::TaskStatsRequest>(task_id);
+    *request.mutable_collection_interval() = wire::duration_to_proto(interval_ns);
+    const auto convert = [](const RawRpc::Message& message) -> Result<TaskStats> {
+        return wire::from_proto(static_cast<const driverpb::TaskStatsResponse&>(message).stats());
+    };
+    return std::make_unique<Rpc<TaskStats>>(channel_, kDriverService + "TaskStats", request, timeout_ns,
+                                            convert);
 }
 
 Result<std::vector<TaskStats>> PluginProcess::task_stats(const std::string& task_id, int64_t interval_ns,
                                                          size_t samples) {
-    driverpb::TaskStatsRequest request;
-    request.set_task_id(task_id);
-    *request.mutable_collection_interval() = wire::duration_to_proto(interval_ns);
-    grpc::ClientContext context;
-    set_deadline(context, impl_->call_ns);
-    auto stream = impl_->driver->TaskStats(&context, request);
-    std::vector<TaskStats> out;
-    driverpb::TaskStatsResponse message;
-    while (out.size() < samples && stream->Read(&message)) out.push_back(wire::from_proto(message.stats()));
-    if (out.size() < samples) return wire::from_status(stream->Finish());
-    context.TryCancel();
-    (void)stream->Finish();
-    return out;
+    return open_task_stats(task_id, interval_ns, channel_.timeout_ns)->results(samples);
 }
 
 Result<TaskEvent> PluginProcess::task_event() {
-    grpc::ClientContext context;
-    set_deadline(context, impl_->call_ns);
-    auto stream = impl_->driver->TaskEvents(&context, driverpb::TaskEventsRequest());
-    driverpb::DriverTaskEvent message;
-    if (!stream->Read(&message)) return wire::from_status(stream->Finish());
-    context.TryCancel();
-    (void)stream->Finish();
-    return wire::from_proto(message);
+    return call_rpc<TaskEvent, driverpb::DriverTaskEvent>(channel_, kDriverService + "TaskEvents",
+                                                          driverpb::TaskEventsRequest());
 }
 
 Status PluginProcess::confine_task(const std::string& task_id, const std::string& shared_cpus) {
-    driverpb::ConfineTaskRequest request;
-    request.set_task_id(task_id);
+    auto request = task_request<driverpb::ConfineTaskRequest>(task_id);
     request.set_shared_cpus(shared_cpus);
-    driverpb::ConfineTaskResponse response;
-    return impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::ConfineTask, request, &response);
+    return call_rpc(channel_, kDriverService + "ConfineTask", request);
 }
 
 Status PluginProcess::signal_task(const std::string& task_id, const std::string& signal) {
-    driverpb::SignalTaskRequest request;
-    request.set_task_id(task_id);
+    auto request = task_request<driverpb::SignalTaskRequest>(task_id);
     request.set_signal(signal);
-    driverpb::SignalTaskResponse response;
-    return impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::SignalTask, request, &response);
+    return call_rpc(channel_, kDriverService + "SignalTask", request);
 }
 
 Result<CreatedNetwork> PluginProcess::create_network(const std::string& alloc_id, const std::string& hostname) {
     driverpb::CreateNetworkRequest request;
     request.set_alloc_id(alloc_id);
     request.set_hostname(hostname);
-    driverpb::CreateNetworkResponse response;
-    DROVER_CHECK(impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::CreateNetwork, request, &response));
-    return wire::from_proto(response);
+    return call_rpc<CreatedNetwork, driverpb::CreateNetworkResponse>(
+        channel_, kDriverService + "CreateNetwork", request);
 }
 
 Status PluginProcess::destroy_network(const std::string& alloc_id, const NetworkIsolation& network) {
     driverpb::DestroyNetworkRequest request;
     request.set_alloc_id(alloc_id);
     wire::to_proto(network, request.mutable_isolation_spec());
-    driverpb::DestroyNetworkResponse response;
-    return impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::DestroyNetwork, request, &response);
+    return call_rpc(channel_, kDriverService + "DestroyNetwork", request);
 }
 
 Result<ExecOutput> PluginProcess::exec_task(const std::string& task_id, const std::vector<std::string>& command,
                                             int64_t timeout_ns) {
-    driverpb::ExecTaskRequest request;
-    request.set_task_id(task_id);
+    auto request = task_request<driverpb::ExecTaskRequest>(task_id);
     request.mutable_command()->Assign(command.begin(), command.end());
     *request.mutable_timeout() = wire::duration_to_proto(timeout_ns);
-    driverpb::ExecTaskResponse response;
-    DROVER_CHECK(impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::ExecTask, request, &response,
-                             impl_->call_ns + timeout_ns));
-    return wire::from_proto(response);
+    return call_rpc<ExecOutput, driverpb::ExecTaskResponse>(channel_, kDriverService + "ExecTask", request,
+                                                            channel_.timeout_ns + timeout_ns);
 }
 
 std::unique_ptr<ExecSession> PluginProcess::exec_task_streaming(const std::string& task_id,
                                                                 const ExecRequest& request) {
-    return ExecSession::open(impl_->channel, task_id, request);
+    return ExecSession::open(channel_.connection, task_id, request);
 }
 
-const std::shared_ptr<grpc::Channel>& PluginProcess::channel() const { return impl_->channel; }
-
 Result<bool> PluginProcess::idle_streams_stay_open() {
-    grpc::ClientContext stdio_context, broker_context, events_context;
-    auto stdio = plugin::GRPCStdio::NewStub(impl_->channel)->StreamStdio(&stdio_context, google::protobuf::Empty());
-    auto broker = plugin::GRPCBroker::NewStub(impl_->channel)->StartStream(&broker_context);
-    auto events = impl_->driver->TaskEvents(&events_context, driverpb::TaskEventsRequest());
-    // Open means: the deadline ends it, nothing else. A stream that the plugin ends has another status.
+    const auto stdio = open_stream(channel_, HostStream::Stdio),
+               broker = open_stream(channel_, HostStream::Broker),
+               events = open_stream(channel_, HostStream::TaskEvents);
     DROVER_CHECK(info());
-    auto open = [](grpc::ClientContext& context, auto& stream) {
-        context.TryCancel();
-        return stream->Finish().error_code() == grpc::StatusCode::CANCELLED;
-    };
-    return open(stdio_context, stdio) && open(broker_context, broker) && open(events_context, events);
+    return !stdio->end() && !broker->end() && !events->end();
 }
 
 }  // namespace drover::sdk::testing

@@ -100,8 +100,7 @@ Verdict Probe::start() {
     }
     if (name.empty()) {
         DROVER_TRY(const TaskStatus status, plugin->inspect_task(task.id).context("InspectTask"));
-        rejected_ = status.state == TaskState::Exited;
-        if (rejected_)
+        if (status.state == TaskState::Exited)
             return failed("the task exited with code {}; its stderr: {:?}", status.exit.exit_code,
                           bench_->printed_to_stderr(task.id).substr(0, 200));
     }
@@ -114,8 +113,7 @@ Verdict Probe::expect(const Assertion& assertion, int64_t timeout_ns) {
     if (verdict.outcome != Outcome::Pass) return verdict;
     const auto holds = [&] {
         const ProcessView process = workload();
-        rejected_ = process.pid == 0;
-        if (rejected_) {
+        if (process.pid == 0) {
             verdict = failed("the task exited; its stderr: {:?}",
                              bench_->printed_to_stderr(task.id).substr(0, 200));
             return false;

@@ -36,7 +36,7 @@ class Probe {
     Bench* bench_;
     uint64_t start_ticks_ = 0;
     pid_t reported_pid_ = 0;
-    bool rejected_ = false;  // StartTask returned an error, or the task exited
+    bool rejected_ = false;  // StartTask returned an error
 };
 
 }  // namespace drover::sdk::testing

@@ -18,9 +18,9 @@ constexpr int kLaunchFailuresMax = 3;  // of one after the other: then the rest 
 
 std::vector<Check> all_checks() {
     std::vector<Check> out;
-    for (const auto* table :
-         {&launch_checks(), &driver_checks(), &task_checks(), &process_checks(), &filesystem_checks(),
-          &network_checks(), &cgroup_checks(), &recovery_checks(), &device_checks()})
+    for (const auto* table : {&launch_checks(), &driver_checks(), &task_checks(), &process_checks(),
+                              &filesystem_checks(), &network_checks(), &cgroup_checks(), &safety_checks(),
+                              &outside_checks(), &recovery_checks(), &device_checks(), &claim_checks()})
         out.insert(out.end(), table->begin(), table->end());
     return out;
 }
@@ -106,10 +106,18 @@ class Runner {
         if (const auto reason = skip.find(std::string(check.name)); reason != skip.end())
             return skipped("disabled in the configuration: {}", reason->second);
         if (check.needs == Needs::Nothing) return {};
-        if (!no_plugin_.empty()) return skipped("{}", no_plugin_);
+        // Only the first check gives the reason.
+        const std::string see_this = fmt::format("the plugin cannot be used: see {}", check.name);
+        if (!no_plugin_.empty()) {
+            const Verdict verdict = skipped("{}", no_plugin_);
+            if (!std::exchange(reason_given_, true)) no_plugin_ = see_this;
+            return verdict;
+        }
         auto plugin = bench_.plugin();
         if (!plugin) {
-            if (++launch_failures_ >= kLaunchFailuresMax) no_launch(plugin.error());
+            // A refused configuration would be refused again.
+            reason_given_ = answered(plugin.error()) || ++launch_failures_ >= kLaunchFailuresMax;
+            if (reason_given_) no_plugin_ = see_this;
             return std::move(plugin).error();
         }
         launch_failures_ = 0;
@@ -124,6 +132,7 @@ class Runner {
     void after_failure(const Check& check) {
         bench_.drop();
         if (check.name == "driver/fingerprint") no_tasks_ = "no task can run here: see driver/fingerprint";
+        if (check.name == "driver/task-schema") no_tasks_ = "no task starts: see driver/task-schema";
         if (check.name == "driver/start") no_tasks_ = "no task starts: see driver/start";
     }
 
@@ -131,6 +140,7 @@ class Runner {
     SuiteReport& report_;
     std::string no_plugin_, no_tasks_;
     int launch_failures_ = 0;
+    bool reason_given_ = false;
 };
 
 }  // namespace

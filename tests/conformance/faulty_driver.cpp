@@ -4,11 +4,16 @@
 #include <signal.h>
 #include <sys/prctl.h>
 
+#include <mutex>
+#include <set>
+
+#include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "drivers/exec/exec_driver.h"
 #include "drover/serve.h"
+#include "plugin-sdk/wire/msgpack.h"
 
 namespace drover::conformance {
 namespace {
@@ -50,22 +55,44 @@ class FaultyDriver final : public sdk::Driver {
             ::prctl(PR_SET_DUMPABLE, 0);  // leaves no core file
             std::abort();
         }
+        const auto lock = serialize();
         sdk::TaskConfig task = given;
+        if (has("invalid_event")) context().emit_event({task.id, task.alloc_id, task.name, 0, "85~C", {}});
+        if (has("exits_as_user") && !task.user.empty())
+            task.msgpack_driver_config = sdk::msgpack_encode(
+                sdk::Value::Map{{"command", "/bin/sh"}, {"args", sdk::Value::List{"-c", "exit 127"}}});
+        const sdk::Call call = sdk::current_call();
+        const sdk::ScopedCall unstoppable(has("abandons_stopped_start") ? sdk::Call() : call);
         DROVER_CHECK(break_process(task));
         DROVER_CHECK(break_filesystem(task));
         DROVER_TRY(sdk::StartedTask started, exec_.start_task(task));
         DROVER_CHECK(create_extra_cgroup(task));
+        // The suite's first start only tests that the task can be seen.
+        if (has("abandons_stopped_start") && !started_here_.empty() && !call.sleep(kMinute))
+            return Error(Code::Cancelled, "stopped");
+        started_here_.insert(task.id);
         return started;
     }
-    Status recover_task(const sdk::TaskHandle& handle) override { return exec_.recover_task(handle); }
+    Status recover_task(const sdk::TaskHandle& handle) override {
+        return overlooks(handle.config.id) ? sdk::task_not_found(handle.config.id)
+                                           : exec_.recover_task(handle);
+    }
+    Result<std::vector<std::string>> stored_task_ids() override {
+        if (has("lists_from_memory")) return std::vector(started_here_.begin(), started_here_.end());
+        return exec_.stored_task_ids();
+    }
     Status wait_task(const std::string& id, sdk::ExitCallback done) override {
         return exec_.wait_task(id, std::move(done));
     }
     Status stop_task(const std::string& id, int64_t timeout_ns, const std::string& signal) override {
+        const auto lock = serialize();
+        if (has("abandons_stopped_start")) return {};
+        if (has("never_kills")) return exec_.signal_task(id, signal);
         kill_if_moved(id);
         return exec_.stop_task(id, timeout_ns, signal);
     }
     Status destroy_task(const std::string& id, sdk::Force force) override {
+        if (overlooks(id)) return {};
         kill_if_moved(id);
         return exec_.destroy_task(id, force);
     }
@@ -80,6 +107,13 @@ class FaultyDriver final : public sdk::Driver {
 
  private:
     bool has(std::string_view fault) const { return config_.fault == fault; }
+
+    bool overlooks(const std::string& id) const {
+        return (has("needs_its_memory") || has("abandons_stopped_start")) && !started_here_.contains(id);
+    }
+    std::unique_lock<std::mutex> serialize() {
+        return has("one_lock") ? std::unique_lock(mutex_) : std::unique_lock<std::mutex>();
+    }
 
     Status break_process(sdk::TaskConfig& task) const {
         task.user = has("drops_user") ? "" : replace_all(task.user, "nomad-", "");
@@ -136,6 +170,8 @@ class FaultyDriver final : public sdk::Driver {
 
     drivers::ExecDriver exec_;
     FaultConfig config_;
+    std::mutex mutex_;
+    std::set<std::string> started_here_;  // the suite starts one task at a time
 };
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 
 #include "base/files.h"
@@ -13,6 +14,7 @@
 #include "base/uuid.h"
 #include "cgroup/cgroup.h"
 #include "drover/value.h"
+#include "plugin-sdk/server/handshake.h"
 #include "plugin-sdk/testing/suite.h"
 #include "plugin-sdk/testing/usage.h"
 
@@ -57,6 +59,12 @@ TEST_P(GoodPlugin, PassesEveryCheck) {
     auto report = sdk::testing::run_suite(options);
     ASSERT_TRUE(report) << report.error().message();
     for (const auto& result : report->results) {
+        // The mocks have no outside system, and need not implement the optional calls.
+        const bool optional =
+            std::ranges::any_of(std::array{"safety/", "outside/", "device/prepare", "device/release",
+                                           "device/claim", "device/failure"},
+                                [&](const char* prefix) { return result.name.starts_with(prefix); });
+        if (optional && result.outcome == Outcome::Skip) continue;
         const bool needs_process = result.name.starts_with("runtime/") || result.name == "leaks/cgroups";
         EXPECT_EQ(result.outcome, needs_process ? Outcome::Skip : Outcome::Pass)
             << result.name << ": " << result.detail;
@@ -106,6 +114,7 @@ Value::Map two_devices(const char* first, const char* second) {
 const Bad kBad[] = {
     {"handshake/line", "found \"hello\"", {}, "echo hello; exec \"$MOCK\""},
     {"handshake/line", "found \"1|1|unix|/x|netrpc|\"", {}, "echo '1|1|unix|/x|netrpc|'; exec sleep 60"},
+    {"handshake/line", "found \"1|2|tcp|no-address:1|grpc|\"", {}, "echo '1|2|tcp|no-address:1|grpc|'"},
     {"handshake/line", "no line from the plugin", {}, "exec sleep 60", {}, kNeverAnswers},
     {"handshake/line", "without a line's end", {}, "exec tr '\\0' x < /dev/zero"},
     {"handshake/line", "found \"\"", {}, "exit 3"},
@@ -262,6 +271,7 @@ const RuntimeCase kProcessCases[] = {
     {"runtime/stderr", "merges_streams", "in the other FIFO"},
     {"runtime/user", "drops_user", "expected user daemon"},
     {"runtime/user", "rejects_user", "user is not supported", Outcome::Skip},
+    {"runtime/user", "exits_as_user", "the task exited"},
     {"runtime/dynamic-user", "drops_user", "expected UID 89999"},
     {"runtime/dynamic-user", "none", "", Outcome::Pass},
     {"runtime/signals", "drops_signals", "found it running"},
@@ -277,6 +287,12 @@ const RuntimeCase kProcessCases[] = {
     {"runtime/dns", "drops_dns", "/etc/resolv.conf"},
     {"runtime/memory-max", "drops_memory_max", "600 MiB, found 272 MiB"},
     {"runtime/cores", "drops_limits", "does not apply cpuset_cpus"},
+    {"safety/crash-during-start", "needs_its_memory", "after a crash in StartTask"},
+    {"safety/stop-during-start", "abandons_stopped_start", "after a stop during StartTask"},
+    {"safety/kill-at-timeout", "never_kills", "found the task running"},
+    {"safety/blocked-call", "one_lock", "StartTask while another task's StopTask waits"},
+    {"safety/list-tasks", "lists_from_memory", "ListTasks after a crash"},
+    {"safety/valid-text", "invalid_event", "invalid DriverTaskEvent: message: expected UTF-8"},
     {"leaks/cgroups", "leaks_child_cgroup", "/drover-check-"},
     {"leaks/cgroups", "leaks_named_cgroup", "/drover-test-"},
 };
@@ -303,6 +319,7 @@ TEST_P(FaultyDriver, GetsTheExpectedResult) {
     SuiteOptions options;
     options.binary = built("test-plugins/drover-driver-faulty");
     options.run = given.check;
+    if (given.fault == "one_lock") options.call_timeout_ns = kNeverAnswers;
     options.config = *sdk::testing::bundled_config("exec");
     options.config.plugin = sdk::testing::plain_config({{"fault", given.fault}, {"cgroup", extra->path()}});
     const auto report = sdk::testing::run_suite(options);
@@ -325,6 +342,78 @@ INSTANTIATE_TEST_SUITE_P(Processes, FaultyDriver, ::testing::ValuesIn(kProcessCa
 INSTANTIATE_TEST_SUITE_P(Cgroups, FaultyDriver, ::testing::ValuesIn(kCgroupCases),
                          ::testing::PrintToStringParamName());
 
+// --- plugins whose outside system is a directory: faulty_remote_driver.cpp and faulty_device.cpp
+
+const RuntimeCase kOutsideCases[] = {
+    {"outside/", "none", "", Outcome::Pass},
+    {"safety/", "none", "", Outcome::Pass},
+    {"outside/recover", "reports_exit", "WaitTask while the system is unreachable"},
+    {"outside/recover", "recovers_nothing", "expected a retryable error"},
+    {"outside/destroy", "pretends_to_destroy", "DestroyTask returned OK"},
+    {"outside/destroy", "gives_up_destroying", "expected a retryable error"},
+    {"outside/start-timeout", "finds_nothing", "after StartTask timed out"},
+    {"outside/start-crash", "finds_nothing_in_outage", "gave no retryable error"},
+    {"outside/start-stop", "drops_stop", "found it running"},
+    {"outside/blocked-task", "polls_in_turn", "the calls for another task hang"},
+    {"outside/health", "gives_no_reason", "expected a reason"},
+    {"outside/health", "invalid_reason", "health_description: expected UTF-8"},
+    {"outside/health", "stays_healthy", "is not healthy, found none"},
+    {"device/", "none", "", Outcome::Pass},
+    {"device/fingerprint", "invalid_name", "device_group.device_name: expected UTF-8"},
+    {"device/prepare", "prepares_once", "a repeated Prepare"},
+    {"device/release", "releases_once", "a repeated Release"},
+    {"device/release-unprepared", "releases_once", "Release without Prepare"},
+    {"device/claim-after-crash", "forgets_claims", "the device is in use"},
+    {"device/failure", "invalid_reason", "health_description: expected UTF-8"},
+    {"device/failure", "stays_healthy", "fewer healthy devices"},
+};
+
+class OutsideSystem : public ::testing::TestWithParam<RuntimeCase> {};
+
+TEST_P(OutsideSystem, GetsTheExpectedResult) {
+    const RuntimeCase& given = GetParam();
+    char name[] = "/tmp/drover-outside-XXXXXX";
+    ASSERT_NE(::mkdtemp(name), nullptr);
+    const std::string dir = name, in_dir = "cd " + dir + " && task=${DROVER_TASK_ID##*/} && ";
+    for (const char* sub : {"/tasks", "/pending", "/paused"}) ASSERT_TRUE(make_dirs(dir + sub));
+    SuiteOptions options;
+    options.binary = built(given.check.starts_with("device/") ? "test-plugins/drover-device-faulty"
+                                                              : "test-plugins/drover-driver-faulty-remote");
+    options.run = given.check;
+    if (given.fault == "polls_in_turn" || given.fault == "stays_healthy")
+        options.call_timeout_ns = kNeverAnswers;
+    options.config.plugin = sdk::testing::plain_config({{"fault", given.fault}, {"dir", dir}});
+    options.config.running.emplace().config = sdk::testing::plain_config({});
+    options.config.ending.emplace().config = sdk::testing::plain_config({{"exit_code", "0"}});
+    options.config.outside = {
+        .disconnect = in_dir + "touch down",
+        .reconnect = in_dir + "rm down",
+        .pause = in_dir + "touch paused/$task",
+        .resume = in_dir + "if [ -e pending/$task ]; then mv pending/$task tasks; fi && rm paused/$task",
+        .count = in_dir + "find tasks -name $task -empty | wc -l"};
+    const auto report = sdk::testing::run_suite(options);
+    EXPECT_FALSE(path_exists(dir + "/down"));
+    EXPECT_TRUE(list_dir(dir + "/paused").value().empty());
+    EXPECT_TRUE(remove_tree(dir));
+    ASSERT_TRUE(report) << report.error().message();
+    ASSERT_FALSE(report->results.empty());
+    for (const auto& result : report->results) {
+        if (given.outcome == Outcome::Fail && result.name != given.check) continue;
+        EXPECT_EQ(result.outcome, given.outcome) << result.name << ": " << result.detail;
+        EXPECT_NE(result.detail.find(given.says), std::string::npos) << result.detail;
+    }
+}
+
+INSTANTIATE_TEST_SUITE_P(Directory, OutsideSystem, ::testing::ValuesIn(kOutsideCases),
+                         ::testing::PrintToStringParamName());
+
+TEST(Suite, TheProtocolPageStatesEveryCheck) {
+    const std::string page = read_file("docs/extending/plugin-protocol.md").value();
+    for (const auto& check : sdk::testing::suite_checks())
+        EXPECT_NE(page.find(fmt::format("`{}`", check.name)), std::string::npos) << check.name;
+    EXPECT_NE(page.find(sdk::kCookieValue), std::string::npos);
+}
+
 // A check that no bad plugin fails is a check that may be empty.
 TEST(Suite, EveryCheckHasAPluginThatFailsIt) {
     for (const auto& check : sdk::testing::suite_checks()) {
@@ -333,7 +422,8 @@ TEST(Suite, EveryCheckHasAPluginThatFailsIt) {
         const auto fails = [&](const RuntimeCase& given) {
             return given.check == check.name && given.outcome == Outcome::Fail;
         };
-        covered |= std::ranges::any_of(kProcessCases, fails) || std::ranges::any_of(kCgroupCases, fails);
+        covered |= std::ranges::any_of(kProcessCases, fails) || std::ranges::any_of(kCgroupCases, fails) ||
+                   std::ranges::any_of(kOutsideCases, fails);
         EXPECT_TRUE(covered) << check.name;
     }
 }

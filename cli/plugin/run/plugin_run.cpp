@@ -1,27 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
-// plugin run: runs one task of a job file on a driver plugin, without an agent.
+// plugin run: runs one task of a job file on a driver plugin, or watches a device plugin, without an agent.
 #include <signal.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <filesystem>
 
+#include "agent/host/config_schema.h"
 #include "agent/host/plugin_setup.h"
+#include "base/files.h"
 #include "base/strings.h"
 #include "cli/job/job_file.h"
 #include "cli/plugin/plugin_check_config.h"
 #include "cli/plugin/run/local_task.h"
-#include "cli/plugin/run/plugin_session.h"
-#include "cli/plugin/run/rpc_trace.h"
+#include "cli/plugin/run/transcript.h"
 #include "fingerprint/fingerprint.h"
 #include "model/canonicalize.h"
 #include "model/validate.h"
 #include "plugin-sdk/testing/bench.h"
-#include "plugin-sdk/wire/driver_wire.h"
+#include "plugin-sdk/testing/device_calls.h"
+#include "plugin-sdk/testing/exit_status.h"
+#include "plugin-sdk/testing/streams.h"
 #include "proto/agent/config.pb.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
 namespace {
+
+using sdk::testing::HostStream;
+using sdk::testing::PluginProcess;
+
+constexpr int64_t kNoTimeoutNs = kHour * 24 * 365;
 
 // Turns the signals that would end this process into requests to stop the task.
 class Interrupts {
@@ -54,7 +63,7 @@ class Interrupts {
 
 class PluginRun {
  public:
-    explicit PluginRun(Invocation& in) : in_(in), transcript_(in.io), trace_(transcript_) {}
+    explicit PluginRun(Invocation& in) : in_(in), transcript_(in.io) {}
 
     Result<sdk::ExitResult> run() {
         DROVER_CHECK(read_arguments());
@@ -75,15 +84,15 @@ class PluginRun {
     Status read_arguments() {
         binary_ = in_.args[0].starts_with('/') ? in_.args[0] : "./" + in_.args[0];
         if (::access(binary_.c_str(), X_OK) != 0) return Error::from_errno(in_.args[0]);
+        if (in_.given("config")) {
+            DROVER_TRY(config_, read_check_config(in_.text("config")));
+        }
+        if (in_.args.size() == 1) return {};
         model::JobSubmission submission;
         DROVER_CHECK(read_job_file(in_, in_.args[1], job_, submission));
         model::Job canonical = job_;
         model::canonicalize(canonical);
-        DROVER_CHECK(model::validate(canonical));
-        if (!in_.given("config")) return {};
-        DROVER_TRY(const auto config, read_check_config(in_.text("config")));
-        plugin_config_ = config.plugin;
-        return {};
+        return model::validate(canonical);
     }
 
     Status create_node() {
@@ -94,7 +103,6 @@ class PluginRun {
         if (host_.cgroup_parent.empty())
             transcript_.print("drover",
                               "Not applied: resource limits, because this user cannot create cgroups");
-        plugin_env_ = agent::plugin_environment(host_, env, env["PLUGIN_UNIX_SOCKET_DIR"]);
 
         auto& client = *agent_.mutable_client();
         client.set_state_dir(host_.state_dir);
@@ -111,75 +119,112 @@ class PluginRun {
         return {};
     }
 
+    void print_exit(bool gdb, int status) {
+        const int signal = sdk::testing::is_signal_status(status) ? status - 128 : 0;
+        transcript_.print("drover", fmt::format("{} {}", gdb ? "gdb" : "The plugin",
+                                                signal ? fmt::format("was killed by signal {} ({})", signal,
+                                                                     ::strsignal(signal))
+                                                       : fmt::format("exited with code {}", status)));
+    }
+
+    // `name` distinguishes the FIFOs of several launches.
+    Result<std::unique_ptr<PluginProcess>> launch_plugin(const std::string& name, bool gdb) {
+        auto options = sandbox_->launch_options();
+        options.binary = binary_;
+        options.args = config_.args;
+        options.stderr_path = host_.state_dir + "/" + name + ".stderr";
+        options.own_session = true;  // so that it can still stop the task after Ctrl-C
+        options.gdb = gdb;
+        options.start_timeout_ns = kNoTimeoutNs;
+        options.call_timeout_ns = gdb ? kNoTimeoutNs : kMinute;
+        options.on_death = [this, gdb](int status) { print_exit(gdb, status); };
+        options.hooks.trace = [this](auto direction, const auto& text) {
+            transcript_.print(direction, text);
+        };
+        options.hooks.interrupted = [this, gdb] {
+            transcript_.poll();
+            // A plugin at a breakpoint responds to nothing, so one signal must end all further waits.
+            return gdb ? Interrupts::last_signal() != 0 : Interrupts::take();
+        };
+        DROVER_CHECK(transcript_.follow(options.stderr_path, "plugin stderr"));
+        if (gdb) transcript_.print("drover", "Starting gdb. Set breakpoints, then enter \"run\".");
+        DROVER_TRY(auto plugin, PluginProcess::launch(options).context(binary_));
+        transcript_.print("plugin stdout", plugin->handshake());
+        UniqueFd output = plugin->take_stdout();
+        DROVER_CHECK(set_nonblocking(output.get()));
+        transcript_.follow(std::move(output), "plugin stdout");
+        return plugin;
+    }
+
+    void shut_down(PluginProcess& plugin, bool gdb) {
+        if (!sdk::testing::Bench::lives(plugin.pid())) return plugin.kill();  // reports how it ended
+        if (gdb) transcript_.print("drover", "The run is over. Enter \"quit\" to leave gdb.");
+        const auto status = plugin.shutdown(gdb ? kNoTimeoutNs : 2 * kSecond);
+        if (!status) transcript_.print("drover", "The plugin has not exited, and is killed");
+        if (status && !sdk::testing::is_signal_status(*status)) print_exit(gdb, *status);
+    }
+
     Result<sdk::ExitResult> run_session() {
-        const bool gdb = in_.on("gdb");
-        // A plugin at a breakpoint responds to nothing, so one signal must end all further waits.
-        const auto interrupted = [gdb] { return gdb ? Interrupts::last_signal() != 0 : Interrupts::take(); };
-        PluginSession plugin({binary_, plugin_env_, host_.state_dir + "/run", gdb, interrupted}, transcript_);
-        auto exit = run_task(plugin);
+        DROVER_TRY(const auto plugin, launch_plugin("run", in_.on("gdb")));
+        auto exit = run_plugin(*plugin);
         // After an interrupted call, the plugin may be hanging or still starting the task.
-        const bool responsive =
-            exit || !(agent::plugin_lost(exit.error()) || exit.error().code() == Code::Cancelled);
-        if (live_task_ && responsive) {
-            if (Status destroyed = destroy(plugin); !destroyed && exit) exit = std::move(destroyed).error();
+        if (live_task_ && (exit || sdk::testing::answered(exit.error()))) {
+            if (Status destroyed = destroy(*plugin); !destroyed && exit) exit = std::move(destroyed).error();
         }
-        plugin.finish();
+        shut_down(*plugin, in_.on("gdb"));
         return exit;
     }
 
-    Result<std::string> encode_plugin_config(const std::optional<agent::ConfigSchema>& schema) const {
-        if (!plugin_config_) return schema ? schema->to_msgpack(model::MapValue(), nullptr) : std::string();
-        if (!schema) return make_error(Code::InvalidArgument, "this plugin takes no configuration");
-        sdk::wire::hclspecpb::Spec message;
-        message.ParseFromString(schema->serialized());
-        DROVER_TRY(const auto spec, sdk::wire::from_proto(message));
-        return plugin_config_(spec);
-    }
-
-    // Starts and configures the plugin, and returns the driver's name.
-    Result<std::string> start_driver(PluginSession& plugin) {
-        DROVER_CHECK(plugin.start());
-        auto& rpc = plugin.rpc();
-        DROVER_TRY(const auto info, plugin.call<sdk::PluginInfo>(
-                                        [&](auto done) { rpc.plugin_info(plugin.limits().call_ns, done); }));
-        if (info.type != sdk::PluginType::Driver)
+    Status configure(PluginProcess& plugin) {
+        DROVER_TRY(const auto schema, plugin.config_schema());
+        if (config_.plugin && !schema)
             return make_error(Code::InvalidArgument,
-                              "{:?} is not a task driver; test it with `drover plugin check`", info.name);
-        DROVER_TRY(const auto schema, plugin.call<std::optional<agent::ConfigSchema>>(
-                                          [&](auto done) { rpc.config_schema(done); }));
-        DROVER_TRY(const auto config, encode_plugin_config(schema).context("the plugin block of -config"));
-        DROVER_CHECK(plugin.call<void>([&](auto done) {
-            rpc.set_config(config, agent::agent_config(host_), sdk::wire::kApiVersion, done);
-        }));
-        // The RPC trace prints the messages of streams.
-        plugin.keep_open(rpc.stdio([](auto) {}, [](auto) {}));
-        DROVER_CHECK(plugin.call<void>([&](auto done) { rpc.driver_init(done); }));
-        return info.name;
+                              "the plugin block of -config: this plugin takes no configuration");
+        const auto encode = config_.plugin ? config_.plugin : empty_check_config();
+        auto config = schema ? encode(*schema).context("the plugin block of -config") : std::string();
+        return config ? plugin.set_config(*config, agent::agent_config(host_)) : std::move(config).error();
     }
 
-    Status check_health(PluginSession& plugin) {
-        const auto open = [&](agent::Done<sdk::Fingerprint> done) {
-            plugin.keep_open(plugin.rpc().fingerprint(done, [done](Status ended) {
-                done(ended ? Error(Code::Unknown, "the driver sent no fingerprint") : ended.error());
-            }));
-        };
-        DROVER_TRY(const auto found, plugin.call<sdk::Fingerprint>(open));
+    Result<sdk::ExitResult> run_plugin(PluginProcess& plugin) {
+        DROVER_TRY(const auto info, plugin.info());
+        const bool is_device = info.type == sdk::PluginType::Device;
+        if (!is_device && in_.args.size() == 1)
+            return make_error(Code::InvalidArgument, "{:?} is a task driver, so pass a job file after it",
+                              info.name);
+        DROVER_CHECK(configure(plugin));
+        // Streams need only be open: the trace prints their messages.
+        const auto stdio = open_stream(plugin.channel(), HostStream::Stdio);
+        if (is_device) return watch_devices(plugin);
+        DROVER_CHECK(plugin.init());
+        return run_task(plugin, info.name);
+    }
+
+    // Returns why the fingerprints have ended.
+    Error watch_devices(PluginProcess& plugin) {
+        if (in_.args.size() > 1)
+            transcript_.print("drover", "Not applied: the job, because this is a device plugin");
+        sdk::testing::DeviceFingerprint fingerprints(plugin.channel(), 0);
+        auto groups = fingerprints.next();
+        if (groups) {
+            transcript_.print("drover", "Showing fingerprints and statistics. Press Ctrl-C to stop.");
+            const auto stats = open_device_stats(plugin.channel(), kSecond, 0);
+            while (groups) groups = fingerprints.next();
+        }
+        if (groups.error().code() != Code::Ok) return std::move(groups).error().context("Fingerprint");
+        return Error(Code::NotFound,
+                     "the fingerprint stream has ended, which means that there are no devices");
+    }
+
+    Status check_health(const sdk::Fingerprint& found) const {
         if (found.health == sdk::Health::Healthy) return {};
         return make_error(Code::FailedPrecondition, "the driver is not healthy: {}{}",
                           found.error.empty() ? found.description : found.error,
-                          plugin_config_ ? "" : ". If it needs configuration, pass -config");
+                          config_.plugin ? "" : ". If it needs configuration, pass -config");
     }
 
-    Status prepare(PluginSession& plugin, const std::string& driver) {
-        DROVER_TRY(const auto index, select_task(job_, driver, in_.text("task")));
-        if (const auto ignored = ignored_settings(job_, index); !ignored.empty())
-            transcript_.print("drover", "Not applied: " + join(ignored, ", "));
-        auto& rpc = plugin.rpc();
+    Status prepare(TaskIndex index, const sdk::HclSpec& spec, const sdk::Capabilities& capabilities) {
         DROVER_TRY(const auto schema,
-                   plugin.call<agent::ConfigSchema>([&](auto done) { rpc.task_config_schema(done); }));
-        DROVER_TRY(const auto capabilities,
-                   plugin.call<sdk::Capabilities>([&](auto done) { rpc.capabilities(done); }));
-        DROVER_CHECK(check_health(plugin));
+                   agent::ConfigSchema::compile(spec).context("the schema of the driver's task config"));
         task_ = place_task(job_, index, node_, agent_.client(), capabilities);
         DROVER_CHECK(prepare_task(*task_));
         const auto variables = [&] { return agent::hcl_variables(task_->env); };
@@ -190,33 +235,31 @@ class PluginRun {
         return transcript_.follow(task_->config.stderr_path, "task stderr");
     }
 
-    Result<sdk::ExitResult> run_task(PluginSession& plugin) {
-        DROVER_TRY(const auto driver, start_driver(plugin));
-        DROVER_CHECK(prepare(plugin, driver));
-        auto& rpc = plugin.rpc();
+    Result<sdk::ExitResult> run_task(PluginProcess& plugin, const std::string& driver) {
+        DROVER_TRY(const auto index, select_task(job_, driver, in_.text("task")));
+        if (const auto ignored = ignored_settings(job_, index); !ignored.empty())
+            transcript_.print("drover", "Not applied: " + join(ignored, ", "));
+        DROVER_TRY(const auto spec, plugin.task_config_schema());
+        DROVER_TRY(const auto capabilities, plugin.capabilities());
+        const auto fingerprints = plugin.open_fingerprint(0);
+        DROVER_TRY(const auto fingerprint, fingerprints->result().context("the driver sent no fingerprint"));
+        DROVER_CHECK(check_health(fingerprint));
+        DROVER_CHECK(prepare(index, spec, capabilities));
         const auto& config = task_->config;
-        plugin.keep_open(rpc.task_events([](auto) {}, [](auto) {}));
+        const auto events = open_stream(plugin.channel(), HostStream::TaskEvents);
         live_task_ = sdk::TaskHandle{.config = config};
-        DROVER_TRY(const auto started,
-                   plugin.call<sdk::StartedTask>([&](auto done) { rpc.start_task(config, done); }));
+        DROVER_TRY(const auto started, plugin.start_task(config));
         live_task_ = started.handle;
-        const auto stats = rpc.task_stats(
-            config.id, kMinute, [](auto) {}, [](auto) {});
-        const auto wait = [&] {
-            std::unique_ptr<agent::OpenCall> call;
-            return plugin.call<sdk::ExitResult>([&](auto done) { call = rpc.wait_task(config.id, done); });
-        };
+        const auto stats = plugin.open_task_stats(config.id, kMinute, 0);
+        const auto wait = [&] { return plugin.begin_wait(config.id, 0)->result(); };
         if (auto exit = wait(); exit || exit.error().code() != Code::Cancelled) return exit;
         transcript_.print("drover", "Stopping the task. Press Ctrl-C again to kill it.");
-        DROVER_CHECK(plugin.call<void>([&](auto done) {
-            rpc.stop_task(config.id, task_->task->kill_timeout(), task_->task->kill_signal(), done);
-        }));
+        DROVER_CHECK(plugin.stop_task(config.id, task_->task->kill_timeout(), task_->task->kill_signal()));
         return wait();
     }
 
-    Status destroy(PluginSession& plugin) {
-        Status status =
-            plugin.call<void>([&](auto done) { plugin.rpc().destroy_task(task_->config.id, true, done); });
+    Status destroy(PluginProcess& plugin) {
+        Status status = plugin.destroy_task(task_->config.id, true);
         if (!status && status.error().code() != Code::NotFound) return status;
         live_task_.reset();
         return {};
@@ -225,25 +268,23 @@ class PluginRun {
     // Only the driver can remove what it created outside the sandbox, such as a container.
     Status destroy_in_new_session() {
         Interrupts::take();
-        PluginSession plugin({binary_, plugin_env_, host_.state_dir + "/cleanup", false, Interrupts::take},
-                             transcript_);
-        DROVER_CHECK(start_driver(plugin));
-        (void)plugin.call<void>([&](auto done) { plugin.rpc().recover_task(*live_task_, done); });
-        Status destroyed = destroy(plugin);
-        plugin.finish();
+        DROVER_TRY(const auto plugin, launch_plugin("cleanup", false));
+        DROVER_CHECK(configure(*plugin));
+        DROVER_CHECK(plugin->init());
+        (void)plugin->recover_task(*live_task_);
+        Status destroyed = destroy(*plugin);
+        shut_down(*plugin, false);
         return destroyed;
     }
 
     Invocation& in_;
     std::optional<Interrupts> interrupts_;  // outlives the cleanup of the members below
     Transcript transcript_;
-    RpcTrace trace_;
     // Owns a temporary directory and a cgroup, and kills any remaining processes.
     std::unique_ptr<sdk::testing::Bench> sandbox_;
     std::string binary_;
     model::Job job_;
-    sdk::testing::ConfigSource plugin_config_;
-    sdk::StringMap plugin_env_;
+    sdk::testing::SuiteConfig config_;
     agent::PluginHostOptions host_;
     agentconfig::AgentConfig agent_;
     std::shared_ptr<const model::Node> node_;
@@ -254,7 +295,9 @@ class PluginRun {
 int plugin_run(Invocation& in) {
     const auto exit = PluginRun(in).run();
     if (const int signal = Interrupts::last_signal()) return 128 + signal;
-    if (!exit) return fail(in, "Error running the task: {}", exit.error().message());
+    if (!exit)
+        return fail(in, "Error running the {}: {}", in.args.size() > 1 ? "task" : "plugin",
+                    exit.error().message());
     if (!exit->error.empty()) return fail(in, "Error waiting for the task: {}", exit->error);
     const int code = exit->signal != 0 ? 128 + exit->signal : exit->exit_code;
     in.io.line(
@@ -273,16 +316,17 @@ std::vector<Command> plugin_run_commands() {
     for (const Flag& flag : job_file_flags()) flags.push_back(flag);
     return {
         {.name = "plugin run",
-         .synopsis = "Runs one task on a driver plugin without an agent",
-         .usage = "[options] <binary> <path>",
+         .synopsis = "Runs a driver or device plugin without an agent",
+         .usage = "[options] <binary> [<path>]",
          .description =
              "Starts the plugin and runs the task in the job file that uses its driver. Prints every "
              "RPC, the output of the plugin and the task, and the job's settings that are not applied. "
              "Ctrl-C stops the task, and a second Ctrl-C kills it. The task and its files are then "
-             "removed. Exits with the task's exit code, with 1 after an error, or with 130 after Ctrl-C.",
+             "removed. Exits with the task's exit code, with 1 after an error, or with 130 after Ctrl-C. "
+             "A device plugin needs no job file: its fingerprints and statistics are printed until Ctrl-C.",
          .general = General::None,
          .flags = std::move(flags),
-         .args = {2, 2, "This command takes two arguments: <binary> <path>"},
+         .args = {1, 2, "This command takes one or two arguments: <binary> [<path>]"},
          .run = plugin_run},
     };
 }

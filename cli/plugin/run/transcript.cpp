@@ -2,7 +2,6 @@
 #include "cli/plugin/run/transcript.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -27,26 +26,17 @@ Status Transcript::follow(const std::string& path, std::string label) {
     if (::mkfifo(path.c_str(), 0600) != 0) return Error::from_errno("create " + path);
     UniqueFd fifo(::open(path.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC));
     if (!fifo) return Error::from_errno("open " + path);
-    const std::lock_guard lock(mutex_);
-    sources_.push_back({path, std::move(label), std::move(fifo)});
+    follow(std::move(fifo), std::move(label));
     return {};
 }
 
-std::optional<std::string> Transcript::first_line(const std::string& path) {
+void Transcript::follow(UniqueFd pipe, std::string label) {
     const std::lock_guard lock(mutex_);
-    for (const Source& source : sources_)
-        if (source.path == path) return source.first_line;
-    return std::nullopt;
+    sources_.push_back({std::move(label), std::move(pipe)});
 }
 
 void Transcript::poll() {
-    constexpr int kTimeoutMs = 10;
-    std::vector<pollfd> fifos;
-    std::unique_lock lock(mutex_);
-    for (const Source& source : sources_) fifos.push_back({source.fifo.get(), POLLIN, 0});
-    lock.unlock();
-    ::poll(fifos.data(), fifos.size(), kTimeoutMs);
-    lock.lock();
+    const std::lock_guard lock(mutex_);
     drain();
 }
 
@@ -73,7 +63,6 @@ void Transcript::drain() {
 }
 
 void Transcript::end_line(Source& source) {
-    if (!source.first_line) source.first_line = source.partial;
     write(source.label, std::exchange(source.partial, {}));
 }
 

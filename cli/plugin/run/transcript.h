@@ -3,7 +3,6 @@
 #pragma once
 #include <list>
 #include <mutex>
-#include <optional>
 #include <string>
 
 #include "base/fd.h"
@@ -20,19 +19,18 @@ class Transcript {
 
     // Creates a FIFO and prints what is written to it.
     Status follow(const std::string& path, std::string label);
-    std::optional<std::string> first_line(const std::string& path);
-    // Waits briefly for output from the FIFOs, and prints it.
+    void follow(UniqueFd pipe, std::string label);  // `pipe` must be nonblocking
+    // Prints the output that has arrived.
     void poll();
     // Prints pending output first, so that it precedes the response to the RPC that caused it.
     void print(std::string_view label, std::string_view text);
 
  private:
     struct Source {
-        std::string path, label;
+        std::string label;
         UniqueFd fifo;
         std::string partial = {};
         int64_t read_at_ns = 0;
-        std::optional<std::string> first_line = {};
     };
     void drain();
     void end_line(Source& source);
