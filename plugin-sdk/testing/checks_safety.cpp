@@ -112,8 +112,14 @@ Verdict check_list_tasks(Bench& bench) {
     const std::string& id = started.handle.config.id;
     expected->push_back(id);
     DROVER_CHECK(compare("after StartTask"));
+    const bool outlives_plugin = bench.task_pid(id) > 0 || !bench.config().outside.count.empty();
     DROVER_TRY(plugin, bench.relaunch_after_kill());
-    DROVER_CHECK(compare("after a crash"));
+    if (Status listed = compare("after a crash"); !listed) {
+        if (outlives_plugin || plugin->recover_task(handle_with_id_only(started.handle.config)))
+            return listed.error();
+        (void)plugin->recover_task(started.handle);  // so that it can be destroyed
+        return skipped("the driver stores nothing about a task outside its handle");
+    }
     // The agent has no handle for a task that it finds in the list.
     DROVER_CHECK(
         plugin->destroy_task(id, true).context("DestroyTask of a listed task that was not recovered"));

@@ -80,6 +80,19 @@ class PluginRun(unittest.TestCase):
         self.assertIn("pass -config", self.output(run + ["-task=true"] + files, 1))
         self.assertIn("Not applied: task g/false", self.output(run + ["-task=true", f"-config={config}"] + files, 0))
 
+    def test_shows_a_device_plugins_fingerprints_and_statistics(self) -> None:
+        config = self.dir / "device.hcl"
+        config.write_text('plugin "buggy-device" { args = ["device"] }')
+        command = [DROVER, "plugin", "run", f"-config={config}", PLUGIN]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+            assert process.stdout
+            for expected in (r'response +\| Fingerprint .*vendor: "buggy"', r"response +\| Stats .*no statistics"):
+                self.assertTrue(any(re.match(expected, line) for line in process.stdout), expected)
+            process.send_signal(signal.SIGINT)
+            self.assertIn("The plugin exited with code 0", process.stdout.read())
+        self.assertEqual(process.returncode, 130)
+        self.assertIn("pass a job file", self.output([DROVER, "plugin", "run", PLUGIN], 1))
+
     def test_an_exception_fails_the_call(self) -> None:
         for place in ("constructor", "name", "starts_at_once", "config_schema", "set_config", "capabilities", "period",
                       "fingerprint", "prepare", "wait_task", "cleanup"):

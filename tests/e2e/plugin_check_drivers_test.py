@@ -41,6 +41,7 @@ class BundledDrivers(unittest.TestCase):
         report = json.loads(done.stdout)
         self.assertEqual(report["Plugin"]["Name"], driver)
         expected = {"runtime/" + name: "skip" for name in SKIPPED[driver]}
+        expected |= {c["Name"]: "skip" for c in report["Checks"] if c["Name"].startswith("outside/")}
         self.assertEqual([c for c in report["Checks"] if c["Result"] != expected.get(c["Name"], "pass")], [])
         self.assertGreater(len(report["Checks"]), 30)
         self.assertEqual(done.returncode, 0)

@@ -77,6 +77,24 @@ class PluginCheck(unittest.TestCase):
         names = [c["Name"] for c in json.loads(done.stdout)["Checks"]]
         self.assertEqual(names, ["driver/exit-code", "recover/exit-code"])
 
+    def test_the_agents_plugin_block_is_accepted(self) -> None:
+        for label in ('"raw_exec"', ""):
+            config = self.config(f"plugin {label} {{\n  config {{\n    enabled = true\n  }}\n}}\n")
+            done = check("-run", "driver/fingerprint", "-config", config, RAW_EXEC)
+            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+    def test_a_bad_configuration_is_reported_once(self) -> None:
+        done = check("-config", self.config("plugin {\n  enabeld = true\n}\n"), RAW_EXEC)
+        self.assertEqual(done.returncode, 1)
+        self.assertEqual(sum("enabeld" in line for line in done.stdout.splitlines()), 1, done.stdout)
+        self.assertIn(" 1 failed", done.stdout)
+
+    def test_outside_commands_are_run(self) -> None:
+        config = self.config('outside {\n  disconnect = "echo no cable >&2; exit 4"\n  reconnect = "true"\n}\n')
+        self.assertIn('outside.disconnect: the command exited with code 4: "no cable"',
+                      check("-run", "outside/health", "-config", config, MOCK).stdout)
+        self.assertIn("set disconnect and reconnect", check("-run", "outside/health", MOCK).stdout)
+
     def test_stderr_is_shown_on_request(self) -> None:
         with tempfile.TemporaryDirectory() as folder:
             plugin = os.path.join(folder, "plugin")
@@ -112,6 +130,7 @@ class PluginCheck(unittest.TestCase):
                            ("exec {\n  command = []\n}\n", "a program and its arguments"),
                            ('skip "dns" { reason = "none" }', 'found "dns"'),
                            ('skip "runtime/dns" {}', '"reason"'),
+                           ('outside { pause = "true" }', "both pause and resume"),
                            ("plugin {\n", ".hcl:")):
             done = check("-config", self.config(text), MOCK)
             self.assertEqual(done.returncode, 1)

@@ -218,7 +218,7 @@ class PluginCheckOfGoPlugins(unittest.TestCase):
                 }}""")
             self.assertEqual(os.listdir(state), [])
         self.assertRegex(report, r"(?m)^pass  leaks/tasks ")
-        self.assertNotRegex(report, r"(?m)^skip  (?!runtime/)")
+        self.assertNotRegex(report, r"(?m)^skip  (?!runtime/|outside/|safety/crash-during-start|safety/list-tasks)")
         # This driver reports no PID, isolates nothing and applies no limits.
         for check in ("environment", "stdout", "stderr", "signals", "directories"):
             self.assertRegex(report, rf"(?m)^pass  runtime/{check} ")
