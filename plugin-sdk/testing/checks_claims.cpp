@@ -111,7 +111,7 @@ Verdict check_device_failure(Bench& bench) {
     DROVER_TRY(const auto before, stream.next().context("Fingerprint"));
     Outage outage(bench, Outage::Disconnect);
     DROVER_CHECK(outage.begin());
-    const int64_t deadline = mono_now() + std::min(kHealthChangeNs, 2 * bench.options().call_timeout_ns);
+    const int64_t deadline = mono_now() + health_change_ns(bench);
     while (eventually([&] { return stream.answered() || bench.stopped(); }, deadline - mono_now()) &&
            !bench.stopped()) {
         DROVER_TRY(const auto now, stream.next().context("Fingerprint after a device failed"));

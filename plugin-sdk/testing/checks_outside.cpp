@@ -148,7 +148,7 @@ Verdict check_health_in_outage(Bench& bench) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     const auto stream = plugin->open_fingerprint(0);
     const auto await = [&](bool healthy, std::string_view when) -> Result<Fingerprint> {
-        const int64_t deadline = mono_now() + std::min(kHealthChangeNs, 2 * bench.options().call_timeout_ns);
+        const int64_t deadline = mono_now() + health_change_ns(bench);
         while (eventually([&] { return stream->answered() || bench.stopped(); }, deadline - mono_now()) &&
                !bench.stopped()) {
             DROVER_TRY(Fingerprint found, stream->result().context(fmt::format("Fingerprint {}", when)));

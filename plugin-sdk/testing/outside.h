@@ -6,8 +6,11 @@
 namespace drover::sdk::testing {
 
 inline constexpr char kTaskIdVariable[] = "DROVER_TASK_ID";
-// How long a change of health may take to arrive. Plugins usually poll every 30 seconds.
-inline constexpr int64_t kHealthChangeNs = 40 * kSecond;
+
+// Returns how long a change of health may take to arrive: 40 s by default, since plugins poll every 30 s.
+inline int64_t health_change_ns(const Bench& bench) {
+    return bench.options().call_timeout_ns * 4 / 3;
+}
 
 // Makes the system fail, and restores it at the latest when it goes out of scope.
 class Outage {
