@@ -2,6 +2,7 @@
 // queue: a driver that submits tasks to a batch queue (task-spooler's tsp), which runs them sequentially. The
 // queue is independent of drover and outlives this plugin. sdk::RemoteDriver handles polling and recovery.
 #include <signal.h>
+#include <unistd.h>
 
 #include <charconv>
 #include <sstream>
@@ -48,10 +49,13 @@ class QueueDriver final : public sdk::RemoteDriver {
     sdk::Fingerprint fingerprint() override {
         const auto version = tsp({"-V"});
         if (!version) return {.health = sdk::Health::Undetected, .description = version.error().message()};
+        if (const auto list = tsp({}); !list)
+            return {.health = sdk::Health::Unhealthy, .description = list.error().message()};
         return {.attributes = {{"driver.queue", {true, ""}}},
                 .health = sdk::Health::Healthy,
                 .description = "Healthy"};
     }
+    int64_t fingerprint_period_ns() const override { return 2'000'000'000; }
 
  protected:
     // [queue]
@@ -111,6 +115,9 @@ class QueueDriver final : public sdk::RemoteDriver {
     }
     // Runs tsp and returns its output. Exit code 255 means an unknown job.
     Result<std::string> tsp(std::vector<std::string> args) const {
+        // Without its socket, tsp would start an empty queue and report every job as unknown.
+        if (args != std::vector<std::string>{"-V"} && ::access(config_.socket.c_str(), F_OK) != 0)
+            return make_error(Code::Unavailable, "no queue at {}; start one with tsp", config_.socket);
         const sdk::ExecProgram program{.command = "tsp",
                                        .args = std::move(args),
                                        .env = {"PATH=/usr/bin:/bin", "TS_SOCKET=" + config_.socket}};

@@ -7,6 +7,8 @@ import os
 import re
 import shutil
 import signal
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -183,10 +185,20 @@ plugin "drover-driver-script" {{ config {{ shells = ["/bin/sh"] }} }}
         queue = {"TS_SOCKET": os.path.join(self.dir, "queue"), "TS_SLOTS": "4"}
         self.run_ok("tsp", env=queue)  # begins to serve
         try:
+            with socket.socket(socket.AF_UNIX) as client:
+                client.connect(queue["TS_SOCKET"])
+                server = struct.unpack("3i", client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
             config = os.path.join(self.dir, "queue.hcl")
             with open(config, "w") as f:
                 f.write(f'''
 plugin {{ socket = "{queue['TS_SOCKET']}" }}
+outside {{
+  disconnect = "mv $TS_SOCKET $TS_SOCKET.away"
+  reconnect  = "mv $TS_SOCKET.away $TS_SOCKET"
+  pause      = "kill -STOP {server}"
+  resume     = "kill -CONT {server}"
+  count      = "tsp | grep -v ' finished ' | grep -c -F $DROVER_TASK_ID"
+}}
 task "running" {{
   config {{
     command = "/bin/sleep"
@@ -202,10 +214,10 @@ task "ending" {{
   stdout    = "one"
 }}
 ''')
-            for checks in ("driver/", "recover/"):
+            for checks, skips in (("driver/", 0), ("recover/", 0), ("safety/", 0), ("outside/", 1)):
                 said = self.run_ok(os.path.join(BUILD_DIR, "bin", "drover"), "plugin", "check", "-run", checks,
-                                   "-config", config, os.path.join(self.out, "drover-driver-queue"))
-                self.assertIn(" 0 failed, 0 skipped", said)
+                                   "-config", config, os.path.join(self.out, "drover-driver-queue"), env=queue)
+                self.assertIn(f" 0 failed, {skips} skipped", said)
             said = self.run_ok(os.path.join(BUILD_DIR, "bin", "drover"), "plugin", "check", "-run", "runtime/",
                                "-config", config, os.path.join(self.out, "drover-driver-queue"))
             self.assertRegex(said, r"(?m)^pass  runtime/environment ")
