@@ -19,6 +19,12 @@ drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
   SRCS
     process/process_driver.cpp
     process/remote_driver.cpp
+    process/remote_lifecycle.cpp
+    process/remote_logs.cpp
+    process/remote_polling.cpp
+    process/remote_task.cpp
+    process/task_index.cpp
+    process/timers.cpp
     server/device_service.cpp
     server/driver_service.cpp
     server/exec_call.cpp
@@ -72,11 +78,13 @@ drover_test(NAME sdk_process_driver DEPS plugin-sdk cgroup base
   SRCS
     process/process_driver_test.cpp
     process/remote_driver_test.cpp
+    process/remote_task_test.cpp
 )
 drover_test(NAME sdk_server DEPS plugin-sdk
   SRCS
     server/device_service_test.cpp
     server/handshake_test.cpp
+    server/plugin_services_test.cpp
     server/sample_rounds_test.cpp
     server/work_lane_test.cpp
 )

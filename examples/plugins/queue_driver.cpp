@@ -3,6 +3,7 @@
 // queue is independent of drover and outlives this plugin. sdk::RemoteDriver handles polling and recovery.
 #include <signal.h>
 
+#include <algorithm>
 #include <charconv>
 #include <sstream>
 
@@ -69,9 +70,11 @@ class QueueDriver final : public sdk::RemoteDriver {
                      task.task_dir(), task.stdout_path, task.stderr_path, config.command});
         args.insert(args.end(), config.args.begin(), config.args.end());
         DROVER_CHECK(tsp(args));
-        return find(task.id);
+        DROVER_TRY(const std::string job, find(task.id));
+        current_task().emit("Queued as job " + job);
+        return job;
     }
-    // Returns a task's job number. The SDK calls this if the plugin crashed during submit().
+    // Returns a task's job number. The SDK calls this if submit() failed or the plugin crashed during it.
     Result<std::string> find(const std::string& task_id) override {
         DROVER_TRY(const std::string list, tsp({}));
         std::istringstream lines(list);
@@ -92,13 +95,14 @@ class QueueDriver final : public sdk::RemoteDriver {
     Status signal(const std::string& job, const std::string& name) override {
         DROVER_TRY(const int number, sdk::parse_signal(name));
         const auto pid = tsp({"-p", job});  // The job's PID is also its process group ID.
+        if (!pid && pid.error().code() != Code::NotFound) return pid.error();
         if (pid && ::kill(-number_after(*pid, ""), number) == 0) return {};
         return number == SIGKILL ? forget(job) : Status{};
     }
     // Removes the job from the queue.
     Status forget(const std::string& job) override {
-        (void)tsp({"-r", job});  // Errors are ignored, because the job may already be removed.
-        return {};
+        const auto removed = tsp({"-r", job});
+        return removed || removed.error().code() == Code::NotFound ? Status{} : removed.error();
     }
     // [/queue]
 
@@ -109,15 +113,18 @@ class QueueDriver final : public sdk::RemoteDriver {
             std::from_chars(text.data() + at + words.size(), text.data() + text.size(), number);
         return number;
     }
-    // Runs tsp and returns its output. Exit code 255 means an unknown job.
+    // Runs tsp and returns its output. Returns NotFound only if the queue itself rejected the job number.
     Result<std::string> tsp(std::vector<std::string> args) const {
         const sdk::ExecProgram program{.command = "tsp",
                                        .args = std::move(args),
                                        .env = {"PATH=/usr/bin:/bin", "TS_SOCKET=" + config_.socket}};
-        DROVER_TRY(const auto done, sdk::run_exec_captured(program, 10'000'000'000));
+        const sdk::Call call = sdk::current_call();
+        DROVER_CHECK(call.check());
+        const int64_t timeout_ns = std::max<int64_t>(1, call.remaining_ns(10'000'000'000));  // 0 is no limit
+        DROVER_TRY(const auto done, sdk::run_exec_captured(program, timeout_ns, 64 << 20));
         if (done.exit.successful()) return done.stdout_bytes;
-        return make_error(done.exit.exit_code == 255 ? Code::NotFound : Code::Unknown, "tsp: {}",
-                          done.stderr_bytes);
+        const bool rejected = done.stderr_bytes.starts_with("Error in the request");
+        return make_error(rejected ? Code::NotFound : Code::Unavailable, "tsp: {}", done.stderr_bytes);
     }
 
     PluginConfig config_;

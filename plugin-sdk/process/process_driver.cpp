@@ -20,6 +20,7 @@
 #include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/process/memory_dir.h"
 #include "plugin-sdk/process/signal_all.h"
+#include "plugin-sdk/process/task_index.h"
 
 namespace drover::sdk {
 namespace {
@@ -72,6 +73,11 @@ bool has_group(const std::string& path) {
     const std::string dir =
         group->version() == cgroup::Version::V1 ? group->freezer_dir() : group->unified_dir();
     return dir.empty() ? group->exists() : path_exists(dir);  // trusted path: cgroup
+}
+
+Status check_start_wanted() {
+    if (!current_call().stop.stop_requested()) return {};
+    return Error(Code::Cancelled, "the task was stopped before it started");
 }
 
 }  // namespace
@@ -152,6 +158,7 @@ Result<std::string> ProcessDriver::memory_file(const TaskConfig& config, std::st
 Status ProcessDriver::remove_files(const std::string& task_id) {
     Status cleaned = guarded("cleanup()", task_id, [&] { return cleanup(task_id); });
     DROVER_CHECK(remove_memory_dir(memory_dir(task_id)));
+    if (cleaned) TaskIndex(state_dir(), name(), context().task_state_dir).remove(task_id);
     return cleaned;
 }
 
@@ -216,6 +223,7 @@ Result<StartedTask> ProcessDriver::start_task(const TaskConfig& config) {
 }
 
 Result<ProcessSpec> ProcessDriver::complete_spec(const TaskConfig& config) {
+    DROVER_CHECK(check_start_wanted());
     DROVER_TRY(ProcessSpec spec, prepare(config));
     if (!spec.user && spec.pid_file.empty() && !config.user.empty()) {
         DROVER_TRY(spec.user, task_user(config.user, capabilities()));
@@ -223,6 +231,7 @@ Result<ProcessSpec> ProcessDriver::complete_spec(const TaskConfig& config) {
     if (spec.words_file.empty()) {
         DROVER_TRY(spec.words_file, memory_file(config, "words"));
     }
+    DROVER_CHECK(check_start_wanted());
     return spec;
 }
 
@@ -230,6 +239,7 @@ Result<StartedTask> ProcessDriver::start(const TaskConfig& config) {
     DROVER_CHECK(check_output(config.stdout_path, "stdout"));
     DROVER_CHECK(check_output(config.stderr_path, "stderr"));
     DROVER_TRY(ProcessHost * host, this->host());
+    TaskIndex(state_dir(), name(), context().task_state_dir).add(config.id);
     auto prepared = guarded("prepare()", config.id, [&] { return complete_spec(config); });
     if (!prepared) {
         if (Status cleaned = remove_files(config.id); !cleaned)
@@ -283,6 +293,7 @@ Status ProcessDriver::recover_task(const TaskHandle& handle) {
         return std::move(process).error().context("recover task " + handle.config.id);
     }
     log::info(name(), "task recovered", {{"task", handle.config.id}, {"pid", (*process)->pid()}});
+    TaskIndex(state_dir(), name(), context().task_state_dir).add(handle.config.id);
     DROVER_TRY(auto adopted, adopt(handle.config, std::move(*process)));
     (void)adopted;
     return {};
@@ -333,6 +344,15 @@ Status ProcessDriver::destroy_task(const std::string& task_id, Force force) {
         tasks_.erase(task_id);
     }
     return remove_files(task_id);
+}
+
+Result<std::vector<std::string>> ProcessDriver::stored_task_ids() {
+    DROVER_TRY(const auto indexed, TaskIndex(state_dir(), name(), context().task_state_dir).list());
+    std::set<std::string> ids(indexed.begin(), indexed.end());
+    const std::lock_guard lock(mutex_);
+    ids.insert(starting_.begin(), starting_.end());
+    for (const auto& [id, task] : tasks_) ids.insert(id);
+    return std::vector(ids.begin(), ids.end());
 }
 
 Result<TaskStatus> ProcessDriver::inspect_task(const std::string& task_id) {

@@ -25,18 +25,22 @@ namespace {
 // A task says which network it is in, and again at its end, which a file brings.
 class ShellDriver final : public ProcessDriver {
  public:
-    std::string name() const override { return "shell"; }
+    std::string name() const override { return driver_name; }
     std::string version() const override { return "1.0.0"; }
     Capabilities capabilities() const override { return able; }
     HclSpec task_config_schema() const override { return {}; }
     Fingerprint fingerprint() override { return {}; }
+    using ProcessDriver::configure;
     using ProcessDriver::task_cgroup;
+    std::string driver_name = "shell";
+    Status cleaned;
     Capabilities able;
     std::string says = "readlink /proc/self/ns/net";
     std::shared_future<void> held;  // prepare() takes as long
     std::promise<void> prepares;
 
  private:
+    Status cleanup(const std::string& /*task_id*/) override { return cleaned; }
     Result<ProcessSpec> prepare(const TaskConfig& config) override {
         if (held.valid()) {
             prepares.set_value();
@@ -222,7 +226,55 @@ TEST_F(ProcessDriverTest, AStartUnderWayIsEndedWithItsTask) {
     EXPECT_TRUE(destroyed.get());
     started.wait();
     EXPECT_EQ(driver_->inspect_task(config_.id).error().code(), Code::NotFound);
-    EXPECT_EQ(list_dir(dir_ + "/tasks")->size(), 1u);  // the shim's program
+    EXPECT_EQ(list_dir(dir_ + "/tasks")->size(), 2u);  // the shim's program and the index
+    EXPECT_EQ(driver_->stored_task_ids().value(), std::vector<std::string>());
+}
+
+TEST_F(ProcessDriverTest, ATaskThatIsStoppedDuringPrepareIsNotLaunched) {
+    std::promise<void> go;
+    driver_->held = go.get_future().share();
+    std::stop_source stop;
+    auto started = std::async(std::launch::async, [&] {
+        const ScopedCall call({stop.get_token()});
+        return driver_->start_task(config_);
+    });
+    driver_->prepares.get_future().wait();
+    stop.request_stop();
+    go.set_value();
+    const auto result = started.get();
+    ASSERT_FALSE(result);
+    EXPECT_EQ(result.error().code(), Code::Cancelled);
+    EXPECT_EQ(read_file(dir_ + "/out").value(), "");
+    EXPECT_EQ(driver_->stored_task_ids().value(), std::vector<std::string>());
+}
+
+TEST_F(ProcessDriverTest, ListsOnlyItsOwnTasksUntilTheyAreCleanedUp) {
+    const std::vector<std::string> own = {config_.id}, none;
+    ASSERT_TRUE(driver_->start_task(config_));
+    revive();
+    EXPECT_EQ(driver_->stored_task_ids().value(), own);
+
+    ShellDriver other_driver, other_agent;
+    other_driver.driver_name = "other";
+    other_driver.attach({.task_state_dir = dir_ + "/tasks", .cgroup_parent = "", .emit_event = nullptr});
+    EXPECT_EQ(other_driver.stored_task_ids().value(), none);
+    other_agent.attach({.task_state_dir = dir_ + "/other", .cgroup_parent = "", .emit_event = nullptr});
+    other_agent.configure(dir_ + "/tasks", std::nullopt);
+    EXPECT_EQ(other_agent.stored_task_ids().value(), none);
+
+    // Older versions wrote no index.
+    ASSERT_TRUE(remove_tree(dir_ + "/tasks/.index"));
+    EXPECT_EQ(driver_->stored_task_ids().value(), none);
+    ASSERT_TRUE(driver_->recover_task({.config = config_}));
+    revive();
+    EXPECT_EQ(driver_->stored_task_ids().value(), own);
+
+    driver_->cleaned = Error(Code::Unavailable, "the volume is busy");
+    EXPECT_FALSE(driver_->destroy_task(config_.id, Force::Yes));
+    EXPECT_EQ(driver_->stored_task_ids().value(), own);
+    driver_->cleaned = {};
+    EXPECT_TRUE(driver_->destroy_task(config_.id, Force::Yes));
+    EXPECT_EQ(driver_->stored_task_ids().value(), none);
 }
 
 }  // namespace

@@ -9,13 +9,13 @@ namespace {
 constexpr std::chrono::milliseconds kFingerprintPeriodMin{10};
 
 // Keeps new tasks off the devices, and lets running tasks finish.
-std::vector<DeviceGroup> drained_as_overdue(std::vector<DeviceGroup> groups) {
+std::vector<DeviceGroup> drained(std::vector<DeviceGroup> groups, const std::string& why) {
     for (auto& group : groups)
         for (auto& device : group.devices) {
             if (!device.healthy) continue;
             device.healthy = false;
             device.draining = true;
-            device.health_description = kFingerprintOverdue;
+            device.health_description = why;
         }
     return groups;
 }
@@ -31,7 +31,8 @@ grpc::ServerWriteReactor<devicepb::FingerprintResponse>* DeviceService::Fingerpr
     auto sample = [calls, last = std::optional<std::vector<DeviceGroup>>()]() mutable -> Stream::Sample {
         auto result = calls.next();
         if (!result && !last) return Stream::Skip{};
-        auto now = result ? std::move(*result) : Result<std::vector<DeviceGroup>>(drained_as_overdue(*last));
+        auto now = result ? std::move(*result)
+                          : Result<std::vector<DeviceGroup>>(drained(*last, calls.overdue_message()));
         if (!now) return wire::to_status(now.error());
         if (Status sound = wire::check_groups(*now); !sound) return wire::to_status(sound.error());
         if (last == *now) return Stream::Skip{};

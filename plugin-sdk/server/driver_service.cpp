@@ -2,6 +2,7 @@
 #include "plugin-sdk/server/driver_service.h"
 
 #include "base/clock.h"
+#include "plugin-sdk/process/unknown_outcome.h"
 #include "plugin-sdk/server/exec_call.h"
 #include "plugin-sdk/wire/driver_wire.h"
 
@@ -65,7 +66,7 @@ grpc::ServerWriteReactor<driverpb::FingerprintResponse>* DriverService::Fingerpr
         [this] { fingerprints_.refresh(); });
     auto sample = [calls, last = std::optional<sdk::Fingerprint>()]() mutable -> Stream::Sample {
         const auto result =
-            calls.next().value_or(Result<sdk::Fingerprint>(Error(Code::Unknown, kFingerprintOverdue)));
+            calls.next().value_or(Result<sdk::Fingerprint>(Error(Code::Unknown, calls.overdue_message())));
         sdk::Fingerprint now = result.value_or(last.value_or(sdk::Fingerprint()));
         if (!result) {  // the stream stays open, so that the driver can become healthy again
             now.health = Health::Unhealthy;
@@ -91,14 +92,14 @@ DriverService::Reactor* DriverService::RecoverTask(Context* context, const drive
         if (handle.config.id.empty()) handle.config.id = request->task_id();
         if (handle.config.id.empty())
             return make_error(Code::InvalidArgument, "RecoverTask: neither handle.config.id nor task_id is set");
-        return driver_.recover_task(handle);
+        return retry_if_unanswered(driver_.recover_task(handle));
     });
 }
 
 DriverService::Reactor* DriverService::StartTask(Context* context, const driverpb::StartTaskRequest* request,
                                                  driverpb::StartTaskResponse* response) {
     const auto start = begin_start(request->task().id());
-    return run_call(starts_, context, response, "StartTask", request->task().id(), [=, this]() -> Status {
+    auto handler = [=, this]() -> Status {
         // It may have waited for its turn. An agent that has died meanwhile left nobody who knows of this
         // task, and the next one starts it under another id.
         if (context->IsCancelled()) return make_error(Code::Cancelled, "whoever asked has gone");
@@ -110,7 +111,9 @@ DriverService::Reactor* DriverService::StartTask(Context* context, const driverp
         DROVER_TRY(StartedTask started, driver_.start_task(wire::from_proto(request->task())));
         wire::to_proto(started, response);
         return {};
-    });
+    };
+    return run_call(starts_, context, response, "StartTask", request->task().id(), std::move(handler),
+                    start->get_token());
 }
 
 DriverService::Reactor* DriverService::WaitTask(Context*, const driverpb::WaitTaskRequest* request,
@@ -130,7 +133,8 @@ DriverService::Reactor* DriverService::DestroyTask(Context* context, const drive
                                                    driverpb::DestroyTaskResponse*) {
     return run(context, nullptr, "DestroyTask", request->task_id(), [this, request] {
         if (request->force()) cancel_start(request->task_id());
-        return driver_.destroy_task(request->task_id(), request->force() ? Force::Yes : Force::No);
+        return retry_if_unanswered(
+            driver_.destroy_task(request->task_id(), request->force() ? Force::Yes : Force::No));
     });
 }
 

@@ -11,11 +11,14 @@ namespace drover::sdk {
 
 class DriverService final : public driverpb::Driver::CallbackService {
  public:
+    // The pool needs more threads than this, so that blocked starts leave some for the calls that stop them.
+    static constexpr size_t kStartsMax = 512;
+
     DriverService(Driver& driver, ThreadPool& pool, int64_t fingerprint_timeout_ns = kFingerprintTimeoutNs)
         : driver_(driver),
           pool_(pool),
           fingerprint_timeout_ns_(fingerprint_timeout_ns),
-          starts_(pool, driver.starts_at_once()),
+          starts_(pool, std::min(driver.starts_at_once(), kStartsMax)),
           rounds_(pool),
           waits_(driver, pool) {}
     EventHub& events() { return events_; }

@@ -88,6 +88,7 @@ void ExecCall::OnReadDone(bool ok) {
 }
 
 void ExecCall::OnCancel() {
+    stop_.request_stop();
     std::lock_guard lock(mutex_);
     gone_ = true;
     changed_.notify_all();
@@ -167,6 +168,7 @@ grpc::Status ExecCall::say_end(const ExitResult& exit) {
 }
 
 void ExecCall::run() {
+    const ScopedCall scope({stop_.get_token()});
     Result<ExitResult> exit = guarded("ExecTaskStreaming", task_id_,
                                       [&] { return driver_.exec_task_streaming(task_id_, request_, *this); });
     grpc::Status end;

@@ -47,6 +47,7 @@ class ExecCall final
 
     Driver& driver_;
     ThreadPool& pool_;
+    std::stop_source stop_;
     driverpb::ExecTaskStreamingRequest incoming_;
     driverpb::ExecTaskStreamingResponse outgoing_;
 

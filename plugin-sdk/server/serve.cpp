@@ -30,7 +30,7 @@
 namespace drover::sdk {
 namespace {
 
-constexpr size_t kThreadsMax = 512;  // calls that block at the same time: one per task being started or stopped
+constexpr size_t kThreadsMax = 2 * DriverService::kStartsMax;  // calls that block at the same time
 constexpr int kMessageBytesMax = 64 << 20;
 constexpr int64_t kIdleNs = 5'000'000'000;  // how long a thread waits for its next call
 constexpr int kArenasMax = 2;               // of malloc: one for each of many short-lived threads only keeps memory

@@ -75,6 +75,9 @@ class EventHub::Stream final : public grpc::ServerWriteReactor<driverpb::DriverT
 };
 
 void EventHub::emit(TaskEvent event) {
+    constexpr size_t kMessageBytesMax = 16 << 10;  // a host ends the stream at a message beyond its limit
+    if (event.message.size() > kMessageBytesMax)
+        event.message = event.message.substr(0, kMessageBytesMax) + "...";
     // Hosts route an event by allocation and task name. Their task IDs are "ALLOCATION/TASK/SUFFIX".
     const size_t first = event.task_id.find('/'), last = event.task_id.rfind('/');
     if (first != last) {

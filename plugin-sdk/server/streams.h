@@ -68,6 +68,7 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
 
     void OnWriteDone(bool ok) override { ok ? pause() : this->Finish(grpc::Status::OK); }
     void OnCancel() override {
+        stop_.request_stop();
         bool paused = false;
         {
             std::lock_guard lock(mutex_);
@@ -94,6 +95,7 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
     }
     bool take_sample() override {
         if (cancelled()) return this->Finish(grpc::Status::OK), false;
+        const ScopedCall scope({stop_.get_token()});
         Sample sample = sample_();
         if (auto* status = std::get_if<grpc::Status>(&sample)) return this->Finish(*status), false;
         if (std::holds_alternative<Skip>(sample)) return pause(), false;
@@ -120,6 +122,7 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
     const std::chrono::nanoseconds period_;
     const std::function<Sample()> sample_;
     Refresher* const refresher_;
+    std::stop_source stop_;
     Message message_;
     std::mutex mutex_;
     std::chrono::nanoseconds pause_{};  // the length of the current or latest pause

@@ -36,13 +36,14 @@ class UnaryCall final : public grpc::ServerUnaryReactor {
     std::stop_source cancelled_;
 };
 
-// Posts the call to a ThreadPool or a WorkLane.
-template <class Workers>
+// Posts the call to a ThreadPool or a WorkLane. `options` are the further arguments of its post().
+template <class Workers, class... Options>
 grpc::ServerUnaryReactor* run_call(Workers& workers, grpc::CallbackServerContext* context,
                                    google::protobuf::Message* response, std::string_view name,
-                                   std::string_view task_id, std::function<Status()> handler) {
+                                   std::string_view task_id, std::function<Status()> handler,
+                                   const Options&... options) {
     auto* call = new UnaryCall(context, response, name, task_id);
-    workers.post([call, handler = std::move(handler)] { call->run(handler); });
+    workers.post([call, handler = std::move(handler)] { call->run(handler); }, options...);
     return call;
 }
 

@@ -56,12 +56,15 @@ class ProcessDriver : public Driver {
                                  int64_t timeout_ns) override;
     Result<ExitResult> exec_task_streaming(const std::string& task_id, const ExecRequest& request,
                                            ExecStream& stream) override;
+    // Omits the tasks of older SDK versions until they are recovered, because their owner is not recorded.
+    Result<std::vector<std::string>> stored_task_ids() override;
 
  protected:
-    // The task's config as a process to start; files it needs may be made. Errors are what the user sees; after one,
-    // and after a start that failed, cleanup() is called. process_spec() is a good beginning. What a crash in here
-    // leaves behind is cleanup()'s, by the id alone. Where it sets no user the process runs as the job's (an
-    // error when this machine does not have him); but a launcher (pid_file) as the plugin, it sees to that itself.
+    // The task's config as a process to start; files it needs may be made. Errors are what the user sees;
+    // after one, and after a start that failed, cleanup() is called. process_spec() is a good beginning. What
+    // a crash in here leaves behind is cleanup()'s, by the id alone. Where it sets no user the process runs
+    // as the job's (an error when this machine does not have him); but a launcher (pid_file) as the plugin,
+    // it sees to that itself. If current_call().stop is set when this returns, the process is not launched.
     virtual Result<ProcessSpec> prepare(const TaskConfig& config) = 0;
     // Removes what prepare() and the started program left beside the task directory, its processes being gone. Also
     // called for ids nobody knows; again is fine. An error is what destroy_task answers.
