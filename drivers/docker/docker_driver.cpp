@@ -8,6 +8,7 @@
 #include "adopt/logs.h"
 #include "base/clock.h"
 #include "base/disk_usage.h"
+#include "base/escape.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -263,10 +264,6 @@ Status DockerDriver::confine_task(const std::string& task_id, const std::string&
 
 Status DockerDriver::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
     auto found = find(task_id);
-    if (!found && knows(task_id)) {
-        DROVER_TRY(Core * core, this->core());
-        core->images.give_up(task_id);
-    }
     if (!found || (*found)->exit()) return {};
     const TaskPtr& task = *found;
     auto known = container_of(task);
@@ -283,7 +280,14 @@ Status DockerDriver::stop_task(const std::string& task_id, int64_t timeout_ns, c
         Status told = core->engine->kill(info.id, sent);
         const Code code = told ? Code::Ok : told.error().code();
         // It does not run: it has ended, and we are about to see it.
-        if (code != Code::Ok && code != Code::FailedPrecondition && code != Code::NotFound) return told;
+        if (code != Code::Ok && code != Code::FailedPrecondition && code != Code::NotFound) {
+            // The agent repeats the stop if the daemon is unreachable.
+            if (sent == "KILL" || told.error().retry() == Retry::Yes) return told;
+            tell(task_id, task->record.alloc_id, task->record.name,
+                 fmt::format("Cannot send the stop signal; SIGKILL follows after {}: {}",
+                             format_duration(timeout_ns), told.error().message()),
+                 {});
+        }
         if (code != Code::Ok) look(*core, task);
         if (task->wait_exit(sent == "KILL" ? kKillNs : timeout_ns)) return {};
     }
@@ -341,6 +345,21 @@ Status DockerDriver::destroy_task(const std::string& task_id, sdk::Force force) 
     }
     core->watch->poke_chores();
     return {};
+}
+
+Result<std::vector<std::string>> DockerDriver::stored_task_ids() {
+    const std::lock_guard lock(mutex_);
+    std::set<std::string> ids = starting_;
+    for (const auto& [id, task] : tasks_) ids.insert(id);
+    // Agents can share a configured directory only if they leave dangling containers alone.
+    const bool own_dir = (config_.state_dir.empty() && !context().task_state_dir.empty()) ||
+                         (config_.dangling().enabled && !config_.dangling().dry_run);
+    if (const std::string dir = root() + "/tasks"; own_dir && path_exists(dir)) {
+        DROVER_TRY(const auto names, list_dir(dir));
+        for (const std::string& entry : names)
+            if (auto id = percent_decode(entry)) ids.insert(std::move(*id));
+    }
+    return std::vector(ids.begin(), ids.end());
 }
 
 Result<sdk::TaskStatus> DockerDriver::inspect_task(const std::string& task_id) {

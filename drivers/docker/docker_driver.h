@@ -47,6 +47,7 @@ class DockerDriver final : public sdk::Driver {
     Status stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) override;
     Status destroy_task(const std::string& task_id, sdk::Force force) override;
     Result<sdk::TaskStatus> inspect_task(const std::string& task_id) override;
+    Result<std::vector<std::string>> stored_task_ids() override;
     Result<uint64_t> task_disk_usage(const std::string& task_id) override;
     Result<sdk::TaskStats> task_stats(const std::string& task_id) override;
     Status signal_task(const std::string& task_id, const std::string& signal) override;

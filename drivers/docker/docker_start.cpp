@@ -177,7 +177,10 @@ Result<sdk::StartedTask> DockerDriver::start_unknown(const sdk::TaskConfig& task
         return started(task, *before, record);
     }
     if (before) DROVER_CHECK(core->engine->remove(before->id));
-    auto running = run_container(*core, task, config);
+    auto running = [&] {
+        const std::stop_callback on_stop(sdk::current_call().stop, [&] { core->images.give_up(task.id); });
+        return run_container(*core, task, config);
+    }();
     if (running) return running;
     // Nothing of a start that failed is left; what cannot be removed now (no daemon) is found as dangling
     // later.
@@ -227,6 +230,8 @@ Result<sdk::StartedTask> DockerDriver::run_container(Core& core, const sdk::Task
     record.ports = container_ports(task, config);
     DROVER_CHECK(write_file_durable(dir + kRecordFile, task_record_schema().encode(record)));
     DROVER_TRY(std::string id, make_container(core, task, config, record, dir));
+    if (sdk::current_call().stop.stop_requested())
+        return Error(Code::Cancelled, "the task was stopped before it started");
     if (Status ran = core.engine->start(id); !ran) {
         const bool again = may_pass(ran.error().message()) || ran.error().retry() == Retry::Yes;
         return std::move(ran).error().context("start container").with_retry(again ? Retry::Yes : Retry::No);

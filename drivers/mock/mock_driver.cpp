@@ -189,7 +189,7 @@ Result<sdk::StartedTask> MockDriver::start_task(const sdk::TaskConfig& task) {
         script = kept;
     }
     DROVER_CHECK(script->at("StartTask"));
-    std::this_thread::sleep_for(config.start_block_for);
+    DROVER_CHECK(sdk::current_call().sleep(config.start_block_for.count()));
     if (!config.start_error.empty()) {
         return Error(Code::FailedPrecondition, config.start_error,
                      config.start_error_recoverable ? Retry::Yes : Retry::No);
@@ -304,6 +304,13 @@ Status MockDriver::destroy_task(const std::string& task_id, sdk::Force force) {
     std::lock_guard lock(mutex_);
     tasks_.erase(task_id);
     return {};
+}
+
+Result<std::vector<std::string>> MockDriver::stored_task_ids() {
+    std::vector<std::string> ids;
+    const std::lock_guard lock(mutex_);
+    for (const auto& [id, task] : tasks_) ids.push_back(id);
+    return ids;
 }
 
 Result<sdk::TaskStatus> MockDriver::inspect_task(const std::string& task_id) {

@@ -111,20 +111,15 @@ Result<uint64_t> OciDriver::task_disk_usage(const std::string& task_id) {
 }
 
 Status OciDriver::recover_task(const sdk::TaskHandle& handle) {
-    cancel_start(handle.config.id);  // a restarted agent must not wait for it, and will start the task again
+    // A restarted agent must not wait for a start in progress, and will start the task again.
+    if (const auto start = find_start(handle.config.id)) start->stop.request_stop();
     return ProcessDriver::recover_task(handle);
 }
 
 Status OciDriver::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
-    cancel_start(task_id);
     const std::string chosen =
         signal.empty() ? Record::read(bundle_dir(task_id)).value_or(Record()).stop_signal : signal;
     return ProcessDriver::stop_task(task_id, timeout_ns, chosen.empty() ? "SIGTERM" : chosen);
-}
-
-Status OciDriver::destroy_task(const std::string& task_id, sdk::Force force) {
-    cancel_start(task_id);
-    return ProcessDriver::destroy_task(task_id, force);
 }
 
 Result<sdk::TaskStatus> OciDriver::inspect_task(const std::string& task_id) {

@@ -32,7 +32,6 @@ class OciDriver : public ProcessDriver {
     size_t starts_at_once() const override { return SIZE_MAX; }
     Status recover_task(const sdk::TaskHandle& handle) override;
     Status stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) override;
-    Status destroy_task(const std::string& task_id, sdk::Force force) override;
     Result<sdk::TaskStatus> inspect_task(const std::string& task_id) override;
     Result<uint64_t> task_disk_usage(const std::string& task_id) override;
     Status confine_task(const std::string& task_id, const std::string& shared_cpus) override;
@@ -58,7 +57,7 @@ class OciDriver : public ProcessDriver {
         std::optional<sdk::DriverNetwork> network() const;
     };
     struct Start {
-        std::atomic<bool> cancelled = false;
+        std::stop_source stop;  // stopped with the call's token, or by recover_task()
         bool has_slot = false;
     };
 
@@ -91,7 +90,6 @@ class OciDriver : public ProcessDriver {
                         Bundle bundle, Record& record);
     std::shared_ptr<Start> find_start(const std::string& task_id) const;
     Status await_launch_slot(const std::string& task_id);
-    void cancel_start(const std::string& task_id);
 
     // Returns the tasks on disk whose IDs have this prefix, and that the agent has not started or recovered.
     std::vector<Record> unclaimed_tasks(const std::string& id_prefix);
@@ -107,7 +105,7 @@ class OciDriver : public ProcessDriver {
     std::string versioned_runtime_, runtime_version_;
     std::map<std::string, std::shared_ptr<Start>> starts_;
     size_t free_slots_ = ProcessDriver::starts_at_once();
-    std::condition_variable slot_freed_;
+    std::condition_variable_any slot_freed_;
     images::StoreUsage usage_;  // after the last collection
     bool collection_requested_ = false, closing_ = false;
     std::condition_variable collector_wakeup_;

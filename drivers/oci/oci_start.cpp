@@ -75,19 +75,12 @@ std::shared_ptr<OciDriver::Start> OciDriver::find_start(const std::string& task_
 Status OciDriver::await_launch_slot(const std::string& task_id) {
     std::unique_lock lock(mutex_);
     Start& start = *starts_.at(task_id);
-    slot_freed_.wait(lock, [&] { return free_slots_ > 0 || start.cancelled; });
-    if (start.cancelled) return make_error(Code::Cancelled, "cancelled, because the task is stopping");
+    slot_freed_.wait(lock, start.stop.get_token(), [&] { return free_slots_ > 0; });
+    if (start.stop.stop_requested())
+        return make_error(Code::Cancelled, "cancelled, because the task is stopping");
     --free_slots_;
     start.has_slot = true;
     return {};
-}
-
-void OciDriver::cancel_start(const std::string& task_id) {
-    const auto start = find_start(task_id);
-    if (!start) return;
-    std::lock_guard lock(mutex_);  // so that await_launch_slot() cannot miss the wakeup
-    start->cancelled = true;
-    slot_freed_.notify_all();
 }
 
 images::Request OciDriver::image_request(const sdk::TaskConfig& task) {
@@ -112,7 +105,7 @@ Status OciDriver::prefetch_task(const sdk::TaskConfig& task) {
 Result<images::Image> OciDriver::acquire_image(const sdk::TaskConfig& task, const DockerTaskConfig& wanted) {
     images::Request request = image_request(task);
     request.holder_dir = bundle_dir(task.id);
-    request.cancelled = [start = find_start(task.id)] { return start->cancelled.load(); };
+    request.cancelled = [stop = sdk::current_call().stop] { return stop.stop_requested(); };
     UniqueFd archive;
     if (!wanted.load.empty()) {
         DROVER_TRY(const auto file, find_archive(task, wanted.load));
@@ -126,6 +119,8 @@ Result<sdk::StartedTask> OciDriver::start_task(const sdk::TaskConfig& task) {
     const auto start = std::make_shared<Start>();
     if (std::lock_guard lock(mutex_); !starts_.emplace(task.id, start).second)
         return make_error(Code::AlreadyExists, "task {} exists already", task.id);
+    const std::stop_callback on_stop(sdk::current_call().stop, [&] { start->stop.request_stop(); });
+    const sdk::ScopedCall call({start->stop.get_token(), sdk::current_call().deadline_ns});
     auto started = ProcessDriver::start_task(task);
     if (started) {
         const std::string dir = bundle_dir(task.id);
@@ -231,7 +226,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
     DROVER_TRY(record.address, set_network(request, plugin, dir, bundle));
     CopyBudget budget(image.layers);
     const VolumeStore volumes{state_dir() + "/.volumes",
-                              [start = find_start(task.id)] { return start->cancelled.load(); }, &budget};
+                              [stop = sdk::current_call().stop] { return stop.stop_requested(); }, &budget};
     DROVER_CHECK(set_mounts(request, image.config, dir, volumes, pins, bundle));
     if (mapper) DROVER_CHECK(map_mounts(ids, files, *mapper, bundle));
     DROVER_CHECK(apply_cdi_edits(edits, HostView(), bundle));
