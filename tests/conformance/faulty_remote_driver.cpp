@@ -75,8 +75,17 @@ class FaultyRemoteDriver final : public sdk::RemoteDriver {
     std::string file(const char* kind, const std::string& name) const { return config_.dir + kind + name; }
     static std::string name_of(const std::string& task_id) { return task_id.substr(task_id.rfind('/') + 1); }
 
+    Status await_resume(const std::string& name) const {
+        const bool times_out = !has("drops_stop") && !has("polls_in_turn");
+        for (int64_t left_ns = 2 * kSecond; path_exists(file("/paused/", name));
+             left_ns -= 10 * kMillisecond) {
+            if (left_ns <= 0 && times_out) return Error(Code::DeadlineExceeded, "timed out");
+            ::usleep(10'000);
+        }
+        return {};
+    }
     Status reach(const std::string& name) const {
-        while (path_exists(file("/paused/", name))) ::usleep(10'000);
+        DROVER_CHECK(await_resume(name));
         return is_down() ? Error(Code::Unavailable, "no connection") : Status();
     }
 
@@ -85,17 +94,12 @@ class FaultyRemoteDriver final : public sdk::RemoteDriver {
         const std::string name = name_of(task.id);
         const bool paused = path_exists(file("/paused/", name));
         DROVER_CHECK(write_file(file(paused ? "/pending/" : "/tasks/", name), config.exit_code));
-        for (int64_t left_ns = 2 * kSecond; path_exists(file("/paused/", name));
-             left_ns -= 10 * kMillisecond) {
-            if (left_ns <= 0 && !has("drops_stop")) return Error(Code::DeadlineExceeded, "timed out");
-            ::usleep(10'000);
-        }
+        DROVER_CHECK(await_resume(name));
         return name;
     }
     Result<std::string> find(const std::string& task_id) override {
-        const Status reached = reach(name_of(task_id));
-        if (!reached && !has("finds_nothing_in_outage")) return reached.error();
-        if (!reached || has("finds_nothing") || !path_exists(file("/tasks/", name_of(task_id))))
+        DROVER_CHECK(reach(name_of(task_id)));
+        if (has("finds_nothing") || !path_exists(file("/tasks/", name_of(task_id))))
             return sdk::task_not_found(task_id);
         return name_of(task_id);
     }

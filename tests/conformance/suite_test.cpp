@@ -352,7 +352,7 @@ const RuntimeCase kOutsideCases[] = {
     {"outside/destroy", "pretends_to_destroy", "DestroyTask returned OK"},
     {"outside/destroy", "gives_up_destroying", "expected a retryable error"},
     {"outside/start-timeout", "finds_nothing", "after StartTask timed out"},
-    {"outside/start-crash", "finds_nothing_in_outage", "gave no retryable error"},
+    {"outside/start-crash", "finds_nothing", "after a crash in StartTask"},
     {"outside/start-stop", "drops_stop", "found it running"},
     {"outside/blocked-task", "polls_in_turn", "the calls for another task hang"},
     {"outside/health", "gives_no_reason", "expected a reason"},
