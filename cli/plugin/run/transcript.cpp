@@ -26,13 +26,14 @@ Status Transcript::follow(const std::string& path, std::string label) {
     if (::mkfifo(path.c_str(), 0600) != 0) return Error::from_errno("create " + path);
     UniqueFd fifo(::open(path.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC));
     if (!fifo) return Error::from_errno("open " + path);
-    follow(std::move(fifo), std::move(label));
+    const std::lock_guard lock(mutex_);
+    sources_.push_back({std::move(label), std::move(fifo)});
     return {};
 }
 
 void Transcript::follow(UniqueFd pipe, std::string label) {
     const std::lock_guard lock(mutex_);
-    sources_.push_back({std::move(label), std::move(pipe)});
+    sources_.push_front({std::move(label), std::move(pipe)});
 }
 
 void Transcript::poll() {

@@ -19,7 +19,8 @@ class Transcript {
 
     // Creates a FIFO and prints what is written to it.
     Status follow(const std::string& path, std::string label);
-    void follow(UniqueFd pipe, std::string label);  // `pipe` must be nonblocking
+    // Prints what is written to a nonblocking pipe, ahead of any FIFO's output that arrives with it.
+    void follow(UniqueFd pipe, std::string label);
     // Prints the output that has arrived.
     void poll();
     // Prints pending output first, so that it precedes the response to the RPC that caused it.
