@@ -20,6 +20,12 @@ drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
   SRCS
     process/process_driver.cpp
     process/remote_driver.cpp
+    process/remote_lifecycle.cpp
+    process/remote_logs.cpp
+    process/remote_polling.cpp
+    process/remote_task.cpp
+    process/task_index.cpp
+    process/timers.cpp
     server/device_service.cpp
     server/driver_service.cpp
     server/exec_call.cpp
@@ -42,23 +48,29 @@ drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
   SRCS
     testing/bench.cpp
     testing/checks_cgroup.cpp
+    testing/checks_claims.cpp
     testing/checks_device.cpp
     testing/checks_driver.cpp
     testing/checks_filesystem.cpp
     testing/checks_launch.cpp
     testing/checks_network.cpp
+    testing/checks_outside.cpp
     testing/checks_process.cpp
     testing/checks_recovery.cpp
+    testing/checks_safety.cpp
     testing/checks_task.cpp
     testing/device_calls.cpp
     testing/exec_session.cpp
     testing/exit_status.cpp
+    testing/outside.cpp
     testing/patience.cpp
     testing/plugin_process.cpp
     testing/probe.cpp
     testing/process_view.cpp
+    testing/rpc.cpp
     testing/streams.cpp
     testing/suite.cpp
+    testing/test_host.cpp
     testing/usage.cpp
 )
 
@@ -74,11 +86,13 @@ drover_test(NAME sdk_process_driver DEPS plugin-sdk cgroup base
   SRCS
     process/process_driver_test.cpp
     process/remote_driver_test.cpp
+    process/remote_task_test.cpp
 )
 drover_test(NAME sdk_server DEPS plugin-sdk
   SRCS
     server/device_service_test.cpp
     server/handshake_test.cpp
+    server/plugin_services_test.cpp
     server/sample_rounds_test.cpp
     server/work_lane_test.cpp
 )
