@@ -111,7 +111,7 @@ Result<Endpoint> in_driver_network(const Workload& workload, const std::string& 
         return make_error(Code::NotFound,
                           "address_mode \"driver\" needs a driver network, but the driver reported none");
     const auto mapped = network->port_map().find(label);
-    if (!find_port(workload, label) && mapped != network->port_map().end())
+    if (mapped != network->port_map().end() && mapped->second > 0 && mapped->second <= 65535)
         return Endpoint{network->addr(), static_cast<uint16_t>(mapped->second)};
     return inside(workload, network->addr(), label);
 }

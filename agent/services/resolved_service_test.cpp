@@ -72,6 +72,17 @@ TEST_F(ResolvedServiceTest, AddressFollowsTheAddressMode) {
     EXPECT_EQ(address(), "172.17.0.2:80");
 }
 
+TEST_F(ResolvedServiceTest, TheDriversPortMapAppliesToAPortOfTheGroup) {
+    alloc.mutable_allocated_resources()->mutable_shared()->mutable_ports(0)->clear_to();
+    service.set_address_mode("driver");
+    driver.set_addr("10.1.2.3");
+    EXPECT_EQ(address(), "10.1.2.3:24001");
+    (*driver.mutable_port_map())["http"] = 80;
+    EXPECT_EQ(address(), "10.1.2.3:80");
+    (*driver.mutable_port_map())["http"] = 70000;
+    EXPECT_EQ(address(), "10.1.2.3:24001");
+}
+
 TEST_F(ResolvedServiceTest, ACustomAddressKeepsThePort) {
     service.set_address("shop.example.com");
     EXPECT_EQ(address(), "shop.example.com:24001");
