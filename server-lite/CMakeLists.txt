@@ -96,6 +96,7 @@ drover_test(NAME server_backup PCH SERVER DEPS server-lite simulation jobspec
     backup/transfers_test.cpp
 )
 drover_test(NAME server_handover PCH SERVER DEPS server-lite SRCS scheduler/handover_test.cpp)
+drover_test(NAME server_plugin_problems PCH SERVER DEPS server-lite SRCS endpoints/health/plugin_problems_test.cpp)
 drover_test(NAME server_access PCH SERVER DEPS server-lite SRCS auth/token_resolver_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing
   SRCS

@@ -11,6 +11,7 @@ drover_server_module(
     health/health_endpoint.cpp
     health/isolation_problems.cpp
     health/leader_probe.cpp
+    health/plugin_problems.cpp
     health/problems.cpp
     health/utilization.cpp
     job/alloc_endpoint.cpp

@@ -7,6 +7,7 @@
 #include "model/isolation.h"
 #include "model/status.h"
 #include "server-lite/endpoints/health/isolation_problems.h"
+#include "server-lite/endpoints/health/plugin_problems.h"
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/state/canaries.h"
@@ -244,11 +245,13 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
         }
         add_restore_problems(state, *node, subject);
         add_device_problems(*node, subject);
+        add_driver_problems(*node, out);
         if (any_isolated) add_runtime_problem(state, *node, subject);
         const auto found = reports.find(node->id());
         if (found == reports.end()) return;
         add_clock_problem(subject, found->second->report.time(), found->second->time);
         add_disk_problem(subject, found->second->report.full_disk());
+        add_plugin_problems(state, *node, found->second->report, may_read, out);
         if (node->attributes().contains(model::kDiskPressure))
             subject.add("disk-pressure", kSeverityWarning,
                         describe_disk_pressure(state, found->second->report, may_read));

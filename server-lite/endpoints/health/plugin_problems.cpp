@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/endpoints/health/plugin_problems.h"
+
+#include "base/uuid.h"
+#include "model/status.h"
+#include "server-lite/state/job_diagnosis.h"
+
+namespace drover::server {
+namespace {
+
+using ReportedProblem = model::NodeReport::PluginProblem;
+
+constexpr int kPluginProblemsPerNodeMax = 64;
+
+cluster::Problem& add_node_warning(ProblemVector& out, const char* kind, const model::Node& node,
+                                   std::string_view description, int64_t time) {
+    auto& problem = out.emplace_back();
+    problem.set_kind(kind);
+    problem.set_severity("warning");
+    problem.set_subject(node.name());
+    problem.set_node_id(node.id());
+    problem.set_description(summary_line(description));
+    problem.set_time(time);
+    return problem;
+}
+
+// Returns the kind and the description. The kind is null for one that only a newer client knows.
+std::pair<const char*, std::string> describe_plugin_problem(const ReportedProblem& reported,
+                                                            const std::string& task) {
+    const auto& plugin = reported.plugin();
+    switch (reported.kind()) {
+        case ReportedProblem::TASK_UNREACHABLE:
+            return {"task-unreachable", fmt::format("Driver {} cannot tell whether {} runs.", plugin, task)};
+        case ReportedProblem::TASK_NOT_REMOVED:
+            return {"task-not-removed",
+                    fmt::format("Driver {} has not removed {}. The agent keeps trying.", plugin, task)};
+        case ReportedProblem::TASK_ORPHANED:
+            return {"task-orphaned",
+                    fmt::format("Driver {} has {}, which the agent does not manage.", plugin, task)};
+        case ReportedProblem::DEVICE_NOT_RELEASED:
+            return {"device-not-released",
+                    fmt::format("Plugin {} has not released the devices of {}. The agent keeps trying.",
+                                plugin, task)};
+        default:
+            return {nullptr, ""};
+    }
+}
+
+}  // namespace
+
+void add_driver_problems(const model::Node& node, ProblemVector& out) {
+    if (node.status() != model::kNodeStatusReady) return;
+    std::map<std::string_view, std::string_view> unhealthy;  // sorted, unlike the node's map
+    for (const auto& [name, driver] : node.drivers())
+        if (driver.detected() && !driver.healthy()) unhealthy[name] = driver.health_description();
+    for (const auto& [name, reason] : unhealthy)
+        add_node_warning(
+            out, "driver-unhealthy", node,
+            fmt::format("Driver {} takes no new tasks{}{}", name, reason.empty() ? "" : ": ", reason), 0);
+}
+
+void add_plugin_problems(const State& state, const model::Node& node, const model::NodeReport& report,
+                         const std::function<bool(std::string_view)>& may_read, ProblemVector& out) {
+    for (int i = 0; i < std::min(report.plugin_problems_size(), kPluginProblemsPerNodeMax); ++i) {
+        const auto& reported = report.plugin_problems(i);
+        const auto record = state.alloc(reported.alloc_id());
+        const bool known = record && record->brief.node_id == node.id();
+        const bool visible = may_read(known ? std::string_view(record->brief.ns) : "*");
+        std::string task = "a task";
+        if (visible)
+            task = fmt::format("task {:?} in allocation {}", reported.task(), short_id(reported.alloc_id()));
+        if (visible && known) task += fmt::format(" ({}/{})", record->brief.ns, record->brief.job_id);
+        auto [kind, description] = describe_plugin_problem(reported, task);
+        if (kind == nullptr) continue;
+        if (visible && !reported.error().empty()) description += " Error: " + reported.error();
+        auto& problem = add_node_warning(out, kind, node, description, reported.since());
+        if (visible && known) problem.set_alloc_id(std::string(record->brief.id));
+    }
+}
+
+}  // namespace drover::server
