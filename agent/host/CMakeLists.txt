@@ -34,6 +34,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
     driver_client.cpp
     exec_stream.cpp
     image_client.cpp
+    list_tasks.cpp
     msgpack.cpp
     plugin_claims.cpp
     plugin_host.cpp
