@@ -305,6 +305,7 @@ void ClientAgent::Impl::make_link() {
         // Empty servers may be about to restore the former cluster. A node moved from Nomad has none.
         if (!options_.dev && !identity_.cluster_id.empty() && identity_.cluster_id != identity_.node_id)
             registry_->keep_all();
+        runner_deps_->tasks.reaper->cluster_changed();
         identity_.cluster_id = cluster_id;
         if (auto saved = save_cluster_id(client_.state_dir(), cluster_id); !saved)
             log::warn(kComponent, "cannot write down the cluster's id", {{"error", saved.error().message()}});
@@ -337,13 +338,12 @@ void ClientAgent::Impl::make_link() {
         report = usage->sample(devices_->stats(), mono_now());
         disks_->report(report);
         if (options_.report_certificates) options_.report_certificates(report);
+        runner_deps_->tasks.reaper->report(report);
     };
     callbacks.credentials = credentials_.get();
     link_ = std::make_unique<ServerLink>(io_, cluster_, std::move(callbacks), ServerLink::Timing{});
     driver_changes_ = host_->on_driver_change([this](const DriverStatus& status) {
-        if (status.detected && !status.healthy && status.generation != 0)
-            log::warn(kComponent, "driver is unhealthy",
-                      {{"driver", status.name}, {"reason", status.description}});
+        if (status.detected) runner_deps_->tasks.reaper->watch(status.name);
         change_node([&](model::Node& node) { advertise_driver(client_, status, node); });
     });
     device_changes_ = host_->on_device_change(

@@ -6,6 +6,7 @@
 #include "agent/task/hooks/log_output_hook.h"
 #include "agent/task/shared_cores.h"
 #include "agent/task/start_limiter.h"
+#include "agent/task/task_reaper.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -85,21 +86,23 @@ std::vector<AllocHook> alloc_hooks(const AgentComponents& agent) {
 }  // namespace
 
 std::unique_ptr<AllocRunner::Deps> wire_runners(const AgentComponents& agent) {
-    TaskRunner::Deps tasks{.hooks = task_hooks(agent),
-                           .pool = agent.pool,
-                           .end_pool = agent.end_pool,
-                           .store = agent.store,
-                           .users = agent.users,
-                           .logs = agent.logs,
-                           .sockets = agent.sockets,
-                           .tokens = agent.tokens,
-                           .cores = std::make_shared<SharedCores>(*agent.node()),
-                           .start_limiter = std::make_shared<StartLimiter>(agent.io),
-                           .driver = agent.driver,
-                           .node = agent.node,
-                           .client = agent.client,
-                           .region = agent.region,
-                           .boot_id = agent.boot_id};
+    TaskRunner::Deps tasks{
+        .hooks = task_hooks(agent),
+        .pool = agent.pool,
+        .end_pool = agent.end_pool,
+        .store = agent.store,
+        .users = agent.users,
+        .logs = agent.logs,
+        .sockets = agent.sockets,
+        .tokens = agent.tokens,
+        .cores = std::make_shared<SharedCores>(*agent.node()),
+        .start_limiter = std::make_shared<StartLimiter>(agent.io),
+        .reaper = std::make_shared<TaskReaper>(agent.io, agent.driver, agent.client.state_dir()),
+        .driver = agent.driver,
+        .node = agent.node,
+        .client = agent.client,
+        .region = agent.region,
+        .boot_id = agent.boot_id};
     return std::make_unique<AllocRunner::Deps>(AllocRunner::Deps{.hooks = alloc_hooks(agent),
                                                                  .tasks = std::move(tasks),
                                                                  .io = agent.io,

@@ -64,6 +64,7 @@ drover_test(NAME agent_alloc PCH FULL DEPS agent_wiring http_testing
     hooks/services_hook_test.cpp
     identity_test.cpp
     lost_state_test.cpp
+    outage_test.cpp
     recover_test.cpp
     templates_test.cpp
     upgrade_test.cpp

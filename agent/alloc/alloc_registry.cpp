@@ -59,6 +59,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
     // trusted path: the state directory
     on_hold_ = path_exists(join_path(deps_.client.state_dir(), model::kMigrationHoldFile));
     load_kept();
+    deps_.tasks.reaper->start([this](const std::string& id) { return verdict(id); });
     ignored_ = retained_->load();
     // An instance that no record knows was started by an agent whose state was lost; if the servers still want its
     // allocation it is asked for by that id, not started twice. The allocation itself may be known again.
@@ -161,8 +162,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
     for (const auto& [id, tasks] : orphans_) {
         if (list.contains(id)) continue;
         for (const auto& [task, task_id] : tasks) {
-            log::warn("client", "a task directory of an unknown allocation is left alone",
-                      {{"task_id", task_id}});
+            log::warn("client", "found a task directory of an unknown allocation", {{"task_id", task_id}});
         }
     }
     // Of allocations that ended before the state was lost: their files may still be worth a look by a person.
@@ -384,6 +384,18 @@ void AllocRegistry::hurry_predecessors() {
 }
 
 // ---- reading
+
+// ServerLink's first list is the leader's, and it never applies an older one. After a restore, the last list
+// is outdated until the servers have the node's inventory.
+TaskReaper::Verdict AllocRegistry::verdict(const std::string& id) const {
+    using Verdict = TaskReaper::Verdict;
+    const Lock lock(mutex_);
+    if (!contacted_ || accepts_lower_indexes_ || on_hold_ || closing_) return Verdict::Unknown;
+    if (const auto found = entries_.find(id); found != entries_.end())
+        return found->second.terminal ? Verdict::Ended : Verdict::Running;
+    if (!list_.contains(id)) return Verdict::Unlisted;
+    return ignored_.contains(id) ? Verdict::Ended : Verdict::Unknown;
+}
 
 std::shared_ptr<AllocRunner> AllocRegistry::find(const std::string& id) const {
     Lock lock(mutex_);

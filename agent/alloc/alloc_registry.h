@@ -17,6 +17,7 @@
 #include "agent/alloc/alloc_runner.h"
 #include "agent/alloc/instances.h"
 #include "agent/logs/retained_logs.h"
+#include "agent/task/task_reaper.h"
 
 namespace drover::model {
 class NodeInventory;
@@ -121,6 +122,7 @@ class AllocRegistry {
     bool is_above_disk_thresholds() const;
     void trim_retained();  // blocking
     void sweep_soon();
+    TaskReaper::Verdict verdict(const std::string& id) const;
     // These need the mutex.
     bool retains_logs(const Entry& entry) const;
     Error not_found_locked(const std::string& id) const;

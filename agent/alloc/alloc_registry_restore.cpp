@@ -105,6 +105,7 @@ void AllocRegistry::stop_kept() {
         run_on(entry.runner->strand(), [runner = entry.runner] {
             const auto stopped = std::make_shared<model::Allocation>(*runner->alloc());
             stopped->set_desired_status(std::string(model::kAllocDesiredStop));
+            runner->allow_abandon();  // all new allocations wait for this one
             runner->force_update(stopped);
         });
     }
@@ -122,7 +123,9 @@ Status AllocRegistry::describe(Scope scope, model::NodeInventory& out) const {
                    [runner = entry.runner, promise] { promise->set_value(runner->current()); });
         }
         // These tasks have outlived their records. The ID alone tells the servers that they may still run.
-        for (const auto& [id, tasks] : orphans_)
+        auto orphaned = deps_.tasks.reaper->orphaned_allocs();
+        for (const auto& [id, tasks] : orphans_) orphaned.insert(id);
+        for (const auto& id : orphaned)
             if (scope == Scope::All && !entries_.contains(id)) out.add_allocs()->mutable_alloc()->set_id(id);
     }
     for (auto& one : pending) {

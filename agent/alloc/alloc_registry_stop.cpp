@@ -6,6 +6,7 @@
 #include "agent/alloc/alloc_registry.h"
 #include "agent/common/shutdown_limits.h"
 #include "base/clock.h"
+#include "base/log.h"
 
 namespace drover::agent {
 
@@ -77,7 +78,7 @@ bool AllocRegistry::destroy_all(int64_t timeout_ns) {
     while (mono_now() < until) {
         {
             Lock lock(mutex_);
-            if (entries_.empty()) return true;
+            if (entries_.empty() && deps_.tasks.reaper->abandoned().empty()) return true;
             // Storage plugins go when they have unmounted the others' volumes, or half of the time is over.
             if (mono_now() > until - timeout_ns / 2 ||
                 std::ranges::all_of(entries_, [](const auto& one) { return one.second.mounts_for_others; }))
@@ -85,6 +86,9 @@ bool AllocRegistry::destroy_all(int64_t timeout_ns) {
         }
         std::this_thread::sleep_for(std::chrono::milliseconds(5));
     }
+    for (const auto& task_id : deps_.tasks.reaper->abandoned())
+        log::error("client", "a task was not removed and may still run; remove it by hand",
+                   {{"task_id", task_id}});
     return false;
 }
 

@@ -84,6 +84,7 @@ void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, 
         else
             runner->begin_fresh(boot_id);
     }
+    if (abandon_allowed_ || alloc_->desired_transition().force_stop()) allow_abandon();
 }
 
 // ---- the machine
@@ -340,6 +341,7 @@ void AllocRunner::force_update(std::shared_ptr<const model::Allocation> alloc) {
         alloc_ = std::move(kept);
     }
     for (auto& [name, task] : tasks_) task->update(alloc_);
+    if (alloc_->desired_transition().force_stop()) allow_abandon();
     if (is_back) emit_event(events::reconnected(unix_now()));
     input(alloc_event::Updated{spec()});
     // Servers that went back to a saved state do not know what happened since.
@@ -356,6 +358,17 @@ void AllocRunner::servers_silent(int64_t for_ns) {
     if (patience == 0 || for_ns < patience || terminal() || detached_) return;
     for (auto& [name, task] : tasks_) task->input(task_event::Kill{{events::cut_off(unix_now(), patience)}});
     evaluate_soon();
+}
+
+// The servers may not know the allocation any more, so nobody could force its stop.
+void AllocRunner::destroy() {
+    allow_abandon();
+    input(alloc_event::Destroy{});
+}
+
+void AllocRunner::allow_abandon() {
+    abandon_allowed_ = true;
+    for (auto& [name, task] : tasks_) task->input(task_event::AllowAbandon{});
 }
 
 void AllocRunner::detach() {

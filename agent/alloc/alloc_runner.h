@@ -66,7 +66,9 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void servers_silent(int64_t for_ns);  // again and again while it lasts
     void acknowledged(const std::string& client_status) { input(alloc_event::Acknowledged{client_status}); }
     // Ends every task, then removes directory, FIFOs and records; destroyed() is called at the end.
-    void destroy() { input(alloc_event::Destroy{}); }
+    void destroy();
+    // Lets the allocation end even if a driver cannot remove its tasks. The TaskReaper then keeps trying.
+    void allow_abandon();
     void hurry() { input(alloc_event::Hurry{}); }
     // An orderly end of the agent: nothing is touched, nothing happens here any more.
     void detach();
@@ -184,6 +186,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     std::atomic<bool> over_ = false;
     std::atomic<bool> stopped_for_shutdown_ = false;
     bool shutting_down_ = false;
+    bool abandon_allowed_ = false;
     bool evaluation_posted_ = false;  // the machine will be told that the tasks have changed
     bool detached_ = false;
 };

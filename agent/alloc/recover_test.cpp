@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A plugin that came back and does not take a task over: it says no, says nothing, or dies of it. The task is lost
-// honestly and started anew by its policy; it is not shown as running for ever. Method: as in alloc_registry_test.cpp.
+// A plugin that came back and does not take a task over: it says no, or dies of it. The task is lost
+// honestly and started anew by its policy; it is not shown as running for ever. Method: as in
+// alloc_registry_test.cpp.
 #include "agent/testing/test_agent.h"
 
 namespace drover::agent {
@@ -62,9 +63,16 @@ TEST_F(RecoverTest, ARefusalLosesTheTask) {
     expect_started_anew("my notes are gone");
 }
 
-TEST_F(RecoverTest, SilenceLosesTheTask) {
+TEST_F(RecoverTest, SilenceDoesNotLoseTheTask) {
     lose_plugin(Error(Code::Aborted, "plugin did not answer during RecoverTask"));
-    expect_started_anew("its plugin did not answer at RecoverTask 3 times in a row");
+    ASSERT_TRUE(shows("Cannot tell yet whether the task exists: plugin did not answer"));
+    {
+        std::lock_guard lock(driver_->mutex);
+        driver_->recover_error.reset();
+    }
+    ASSERT_TRUE(driver_->wait_until([&] { return driver_->recovered.size() == 1; }));
+    std::lock_guard lock(driver_->mutex);
+    EXPECT_TRUE(driver_->destroyed.empty());
 }
 
 TEST_F(RecoverTest, PluginsThatDieOfItLoseTheTask) {

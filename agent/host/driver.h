@@ -43,6 +43,13 @@ inline bool plugin_lost(const Error& error) {
     return plugin_down(error) || outcome_unknown(error);
 }
 
+// Returns true if the driver does not know the task. Drivers written for Nomad use only this text, and no
+// code.
+inline bool task_unknown(const Error& error) {
+    return error.code() == Code::NotFound ||
+           error.message().find("task not found for given id") != std::string::npos;
+}
+
 // What the driver's fingerprint said last; what a node's Drivers map shows.
 struct DriverStatus {
     std::string name;
@@ -98,6 +105,11 @@ class Driver {
     virtual void task_disk_usage(const std::string& task_id, Done<uint64_t> done) = 0;
     // See sdk::Driver::prefetch_task(). Waits for an instance, as start_task does.
     virtual void prefetch_task(sdk::TaskConfig config, Done<void> done) = 0;
+
+    // See sdk::Driver::stored_task_ids(). Waits for an instance, as start_task does.
+    virtual void list_tasks(Done<std::vector<std::string>> done) = 0;
+    // Sends StopTask for a start in progress, even if an earlier agent requested it. Ignores the result.
+    virtual void cancel_start(const std::string& task_id, int64_t timeout_ns, const std::string& signal) = 0;
 
     // The rest is about a task that this instance of the plugin holds, by start_task or recover_task; if it
     // does not (a relaunch since), they answer Unavailable at once, except destroy_task, which is always

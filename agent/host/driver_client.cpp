@@ -8,6 +8,7 @@
 #include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/image_commands.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "model/image_tasks.h"
 #include "model/isolation.h"
@@ -131,6 +132,8 @@ void DriverClient::update(const std::function<void(DriverStatus&)>& change) {
         status_.updated_at = unix_now();
         now = status_;
     }
+    if (now.detected && !now.healthy && now.generation != 0)
+        log::warn("client", "driver is unhealthy", {{"driver", now.name}, {"reason", now.description}});
     listener_(now);
 }
 
@@ -351,6 +354,21 @@ void DriverClient::recover_task(sdk::TaskHandle handle, Done<void> done) {
         };
         self->recoveries_->offer(generation, id, std::move(send), done);
     });
+}
+
+void DriverClient::list_tasks(Done<std::vector<std::string>> done) {
+    with_instance(Need::Live, [done](Result<InstancePtr> instance) {
+        if (!instance) return done(std::move(instance).error());
+        (*instance)->rpc->list_tasks(done);
+    });
+}
+
+void DriverClient::cancel_start(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
+    std::unique_lock lock(mutex_);
+    const InstancePtr instance = live_;
+    lock.unlock();
+    if (instance && admit("StopTask", task_id))
+        instance->rpc->stop_task(task_id, timeout_ns, signal, [](const Status&) {});
 }
 
 std::unique_ptr<OpenCall> DriverClient::wait_task(const std::string& task_id, Done<sdk::ExitResult> done) {

@@ -53,6 +53,8 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
                        Done<std::string> done) override;
     void start_task(sdk::TaskConfig config, Done<sdk::StartedTask> done) override;
     void recover_task(sdk::TaskHandle handle, Done<void> done) override;
+    void list_tasks(Done<std::vector<std::string>> done) override;
+    void cancel_start(const std::string& task_id, int64_t timeout_ns, const std::string& signal) override;
     std::unique_ptr<OpenCall> wait_task(const std::string& task_id, Done<sdk::ExitResult> done) override;
     void stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal,
                    Done<void> done) override;

@@ -5,6 +5,7 @@ drover_room(NAME agent_task_machine ROOM agent PCH FULL DEPS base model LIBS dro
     events.cpp
     restart_policy.cpp
     task_machine.cpp
+    task_machine_retry.cpp
     task_machine_shutdown.cpp
     task_machine_stop.cpp
 )
@@ -13,6 +14,7 @@ drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
     restart_policy_test.cpp
     task_machine_pause_test.cpp
     task_machine_restart_test.cpp
+    task_machine_retry_test.cpp
     task_machine_test.cpp
 )
 
@@ -45,6 +47,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     hooks/tokens_hook.cpp
     hooks/validate_hook.cpp
     hooks/volumes_hook.cpp
+    leftover_store.cpp
     prefetch.cpp
     reserved_devices.cpp
     shared_cores.cpp
@@ -56,6 +59,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     task_cores.cpp
     task_end.cpp
     task_hooks.cpp
+    task_reaper.cpp
     task_recover.cpp
     task_runner.cpp
     task_scope.cpp

@@ -9,9 +9,8 @@
 #include "agent/common/failpoint.h"
 #include "agent/common/strand.h"
 #include "agent/logs/logd_client.h"
-#include "agent/task/events.h"
+#include "agent/task/task_reaper.h"
 #include "agent/task/task_runner.h"
-#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -20,8 +19,8 @@ namespace drover::agent {
 namespace {
 
 constexpr int64_t kLogFlushNs = 2 * kSecond;  // for each output
-constexpr int64_t kDestroyRetryNs = kSecond;
-constexpr int64_t kDestroyRetryNsMax = kMinute;
+
+using DestroyCause = task_event::DestroyFailed::Cause;
 
 }  // namespace
 
@@ -78,42 +77,66 @@ void TaskRunner::release_all() {
            });
 }
 
-void TaskRunner::destroy_in_driver(const std::string& task_id) {
+void TaskRunner::destroy_in_driver(const std::string& task_id, Recovered recovered) {
     auto found = driver();
-    if (!found) return input(task_event::Destroyed{});  // the driver is not there any more at all
-    (*found)->destroy_task(
-        task_id, Driver::Destroy::Force, on_strand([task_id](TaskRunner& self, Result<void> result) {
-            if (!result && plugin_lost(result.error())) {
-                return self.when_connected([&self, task_id] { self.destroy_in_driver(task_id); });
-            }
-            if (!result && result.error().code() != Code::NotFound) {
-                log::warn(kTaskLog, "driver could not destroy task",
-                          {{"task_id", task_id}, {"error", result.error().message()}});
-                // What never started holds nothing, and may start elsewhere.
-                const bool held = !self.machine_->record().start_failed();
-                if (held && result.error().retry() == Retry::Yes)
-                    return self.destroy_later(task_id, result.error().message());
-            }
-            self.destroy_retries_ = 0;
-            failpoint("after_destroy");
-            if (!self.hooks_ || self.record().kill() || self.record().exit().exit_code() == 0)
-                return self.input(task_event::Destroyed{});
-            // A hook may find the cause of the failure, which must be known before the restart policy
-            // applies.
-            self.hooks_->check([&self](size_t, const Status&) { self.input(task_event::Destroyed{}); });
+    if (!found) return destroy_failed(found.error(), DestroyCause::Ambiguous);
+    auto answered = on_strand([driver = *found, recovered](TaskRunner& self, Result<void> result) {
+        if (result) return self.finish_destroy();
+        const Error& error = result.error();
+        if (plugin_lost(error) || error.retry() == Retry::Yes || recovered == Recovered::Yes)
+            return self.destroy_failed(error, DestroyCause::Refused);
+        driver->capabilities(self.on_strand([error](TaskRunner& runner, Result<sdk::Capabilities> able) {
+            if (!able) return runner.destroy_failed(able.error(), DestroyCause::Ambiguous);
+            runner.destroy_refused(error, std::move(*able));
+        }));
+    });
+    (*found)->destroy_task(task_id, Driver::Destroy::Force, std::move(answered));
+}
+
+// Interprets a plain error. Drivers of every SDK release destroy an unknown task without one, so theirs is a
+// real failure. Drivers written for Nomad fail for any task that this process has not started or recovered.
+void TaskRunner::destroy_refused(const Error& error, sdk::Capabilities capabilities) {
+    if (capabilities.self_contained) return destroy_failed(error, DestroyCause::Refused);
+    const auto found = driver();
+    if (!found || !record().has_handle() || record().has_exit() || recover_deaths_ >= kRecoverDeathsMax)
+        return destroy_failed(error, DestroyCause::Ambiguous);
+    // The task may still run, and the plugin may have been relaunched since it last had the handle.
+    const auto context = context_of_running(std::move(capabilities));
+    (*found)->recover_task(
+        stored_handle(std::move(context->config)), on_strand([error](TaskRunner& self, Result<void> held) {
+            if (held) return self.destroy_in_driver(self.record().task_id(), Recovered::Yes);
+            const bool temporary = plugin_lost(held.error()) || held.error().retry() == Retry::Yes;
+            // A handle that crashes the plugin is not offered for ever.
+            if (outcome_unknown(held.error())) ++self.recover_deaths_;
+            self.destroy_failed(temporary ? held.error() : error, DestroyCause::Ambiguous);
         }));
 }
 
-// The daemon behind the driver may be away: what it runs holds the allocation's ports and memory until it is back.
-void TaskRunner::destroy_later(const std::string& task_id, const std::string& why) {
-    if (destroy_retries_ == 0)
-        input(task_event::Note{events::driver_message(unix_now(), fmt::format("Not cleaned up yet: {}", why))});
-    retry_timer_.expires_after(
-        std::chrono::nanoseconds(backoff_delay(kDestroyRetryNs, kDestroyRetryNsMax, destroy_retries_++)));
-    retry_timer_.async_wait([weak = weak_from_this(), task_id](const boost::system::error_code& ec) {
-        auto self = weak.lock();
-        if (!ec && self && !self->detached_) self->destroy_in_driver(task_id);
+// `cause` applies to an error that is neither temporary nor means that the task is gone.
+void TaskRunner::destroy_failed(const Error& error, DestroyCause cause) {
+    if (plugin_lost(error))
+        cause = DestroyCause::PluginLost;
+    else if (error.retry() == Retry::Yes)
+        cause = DestroyCause::Retryable;
+    else if (task_unknown(error) && driver())
+        return finish_destroy();
+    input(task_event::DestroyFailed{error.message(), cause});
+}
+
+void TaskRunner::perform(const task_action::Abandon& action) {
+    run_on(deps_.end_pool, [reaper = deps_.reaper.get(), driver = task_->driver(), action,
+                            stored = on_strand([](TaskRunner& self) { self.finish_destroy(); })]() mutable {
+        reaper->abandon(driver, action.task_id, action.error);
+        stored();
     });
+}
+
+void TaskRunner::finish_destroy() {
+    failpoint("after_destroy");
+    recover_deaths_ = 0;
+    if (!hooks_ || record().kill() || record().exit().exit_code() == 0) return input(task_event::Destroyed{});
+    // A hook may find the cause of the failure, which must be known before the restart policy applies.
+    hooks_->check([this](size_t, const Status&) { input(task_event::Destroyed{}); });
 }
 
 }  // namespace drover::agent

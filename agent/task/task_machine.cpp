@@ -143,9 +143,7 @@ void TaskMachine::on(const task_event::StartFailed& failed) {
 }
 
 void TaskMachine::on(const task_event::StartUnknown&) {
-    if (record_.phase() != client::STARTING) return;
-    link_ = Link::Recovering;
-    actions_.emplace_back(task_action::RecoverTask{record_.task_id()});
+    if (record_.phase() == client::STARTING) recover();
 }
 
 // ---- finding it again
@@ -163,8 +161,8 @@ void TaskMachine::on(const task_event::Restarted&) {
         case client::STARTING:
         case client::RUNNING:
         case client::STOPPING:
-            link_ = Link::Recovering;
-            actions_.emplace_back(task_action::RecoverTask{record_.task_id()});
+            recover();
+            hurry_retry();
             break;
         case client::EXITED:
             if (of_earlier_boot()) record_.set_last_error(kRebooted);
@@ -187,6 +185,8 @@ void TaskMachine::on(const task_event::Restarted&) {
 void TaskMachine::on(const task_event::Recovered& recovered) {
     if (link_ != Link::Recovering) return;
     link_ = Link::Attached;
+    clear_problem();
+    stop_began_ns_ = 0;
     exited_earlier_ = recovered.exited;
     const bool other_build = !recovered.build.empty() && record_.handle().plugin_build() != recovered.build;
     if (other_build) record_.mutable_handle()->set_plugin_build(recovered.build);
@@ -260,6 +260,7 @@ void TaskMachine::on(const task_event::RecoverRefused& refused) {
     if (record_.phase() != client::RUNNING || record_.kill() || record_.restart_requested())
         return on(task_event::RecoverFailed{refused.error});
     link_ = Link::Refused;
+    set_problem(refused.error);
     show(events::left_alone(tick_.now_ns, refused.error));
     persist();
     actions_.emplace_back(task_action::AwaitDriver{});
@@ -271,12 +272,12 @@ void TaskMachine::on(const task_event::DriverLost&) {
     if (link_ == Link::AwaitingDriver || link_ == Link::Refused) return;
     link_ = Link::AwaitingDriver;
     actions_.emplace_back(task_action::AwaitDriver{});
+    hurry_retry();
 }
 
 void TaskMachine::on(const task_event::DriverReady&) {
-    if (link_ != Link::AwaitingDriver && link_ != Link::Refused) return;
-    link_ = Link::Recovering;
-    actions_.emplace_back(task_action::RecoverTask{record_.task_id()});
+    if (link_ == Link::AwaitingDriver || link_ == Link::Refused) return recover();
+    if (std::exchange(destroy_due_, false)) actions_.emplace_back(task_action::Destroy{record_.task_id()});
 }
 
 void TaskMachine::on(const task_event::ServerContact&) {
@@ -307,6 +308,7 @@ void TaskMachine::on(const task_event::Exited& exited) {
 
 void TaskMachine::end_instance() {
     link_ = Link::None;
+    stop_began_ns_ = 0;
     enter(client::EXITED);
     persist();
     actions_.emplace_back(task_action::Report{});

@@ -17,10 +17,14 @@
 // handle. A restart in STARTING asks the driver by that id; what it does not know is destroyed by force
 // before a new start. A plugin whose executable was replaced may refuse a task that runs: it is left alone,
 // shown with the reason, and offered to each later instance; only a kill or restart ends it, by force.
+//
+// A task leaves EXITED only when its driver has destroyed it, or when the TaskReaper has taken that over;
+// see task_machine_retry.cpp.
 #pragma once
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -83,6 +87,23 @@ struct RecoverFailed {
 struct RecoverRefused {
     std::string error;
 };                      // another executable than the one that ran it cannot take it over, or there is none
+struct Unreachable {    // the driver cannot tell at present whether the task exists
+    std::string error;
+};
+struct Listed {           // during SETUP: the driver's tasks were checked for an earlier copy of this one
+    std::string task_id;  // empty if there is none
+};
+struct DestroyFailed {
+    enum class Cause {
+        PluginLost,  // or the call timed out
+        Retryable,
+        Refused,    // any other error about a task that the driver knows
+        Ambiguous,  // the error may only mean that the task is unknown, or the driver is not installed
+    };
+    std::string error;
+    Cause cause = Cause::Retryable;
+};
+struct AllowAbandon {};  // once it is killed, the task need not wait for a driver that cannot remove it
 struct DriverLost {};   // a call ended because the plugin is gone
 struct DriverReady {};  // an instance of the plugin is up
 struct Exited {
@@ -92,6 +113,8 @@ struct Destroyed {};  // logs are flushed, the driver has forgotten the instance
 struct TimerFired {};
 struct StopFailed {
     std::string error;
+    Retry retry = Retry::No;
+    bool answered = true;  // false if the plugin died or the call timed out
 };
 struct Kill {
     std::vector<model::TaskEvent> reasons;  // shown before "Killing"
@@ -135,7 +158,8 @@ using TaskInput =
                  task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
                  task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal,
                  task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort,
-                 task_event::NodeShutdown, task_event::Interrupt>;
+                 task_event::NodeShutdown, task_event::Interrupt, task_event::Unreachable, task_event::Listed,
+                 task_event::DestroyFailed, task_event::AllowAbandon>;
 
 // ---- actions, to be performed in order
 
@@ -146,13 +170,13 @@ struct Persist {
     std::string record;  // serialized
 };
 struct Report {};    // the shown state has changed
-struct RunSetup {};  // -> SetupDone | SetupFailed
+struct RunSetup {};  // -> Unreachable | Listed, and without an earlier copy SetupDone | SetupFailed
 struct StartTask {
     std::string task_id;
 };  // -> Started | StartFailed | StartUnknown
 struct RecoverTask {
     std::string task_id;
-};  // with record().handle -> Recovered | RecoverFailed | RecoverRefused | DriverLost
+};  // with record().handle -> Recovered | RecoverFailed | RecoverRefused | Unreachable | DriverLost
 struct WaitTask {
     std::string task_id;
 };                 // -> Exited | DriverLost
@@ -168,7 +192,11 @@ struct StopStart {  // of a task that is still being started, say by the pull of
 };
 struct Destroy {
     std::string task_id;
-};                      // flush logs, DestroyTask(force) -> Destroyed; waits for the driver
+};                // flush logs, DestroyTask(force) -> Destroyed | DestroyFailed
+struct Abandon {  // hands the task to the TaskReaper -> Destroyed
+    std::string task_id;
+    std::string error;
+};
 struct AwaitDriver {};  // -> DriverReady, of an instance that has not refused the task yet
 struct ArmTimer {
     int64_t delay_ns = 0;
@@ -181,8 +209,9 @@ struct SendSignal {
 
 using TaskAction =
     std::variant<task_action::Persist, task_action::Report, task_action::RunSetup, task_action::StartTask,
-                 task_action::RecoverTask, task_action::WaitTask, task_action::StopTask, task_action::StopStart,
-                 task_action::Destroy, task_action::AwaitDriver, task_action::ArmTimer, task_action::SendSignal>;
+                 task_action::RecoverTask, task_action::WaitTask, task_action::StopTask,
+                 task_action::StopStart, task_action::Destroy, task_action::AwaitDriver,
+                 task_action::ArmTimer, task_action::SendSignal, task_action::Abandon>;
 using TaskActions = std::vector<TaskAction>;
 
 class TaskMachine {
@@ -190,6 +219,12 @@ class TaskMachine {
     struct Tick {
         int64_t now_ns = 0;   // unix
         uint64_t random = 0;  // fresh bits
+    };
+
+    // A driver call that keeps failing: DestroyTask in EXITED, and otherwise the search for the task.
+    struct Problem {
+        std::string error;  // the latest, redacted
+        int64_t since_ns = 0;
     };
 
     // A new task ("Task received by client" is its first event), or one loaded from the store.
@@ -214,7 +249,10 @@ class TaskMachine {
     bool holds_instance() const;
     // The driver has it in hand: not while its plugin comes back.
     bool attached() const { return link_ == Link::Attached; }
-    bool recovering() const { return link_ == Link::Recovering || link_ == Link::AwaitingDriver; }
+    bool recovering() const {
+        return link_ == Link::Recovering || link_ == Link::AwaitingDriver || link_ == Link::Unreachable;
+    }
+    const std::optional<Problem>& problem() const { return problem_; }
     bool shutting_down() const { return shutting_down_; }
     // Returns true if an instance may be running, and nothing has stopped it for good or for the shutdown.
     bool interruptible() const;
@@ -251,8 +289,12 @@ class TaskMachine {
     void on(const task_event::Abort&);
     void on(const task_event::NodeShutdown&);
     void on(const task_event::Interrupt&);
+    void on(const task_event::Unreachable&);
+    void on(const task_event::Listed&);
+    void on(const task_event::DestroyFailed&);
+    void on(const task_event::AllowAbandon&);
 
-    void enter(client::TaskPhase phase) { record_.set_phase(phase); }
+    void enter(client::TaskPhase phase);
     void show(model::TaskEvent event);
     void show_state(std::string_view state);
     void persist();
@@ -270,14 +312,30 @@ class TaskMachine {
     void await_next_agent();
     void end_for_shutdown();
     void fail_without_requeue(std::string_view cause);
+    void recover();
+    bool must_end() const;
+    bool may_abandon() const { return abandon_allowed_ && record_.kill(); }
+    bool delay_forced_end(Retry retry);
+    void force_end(const std::string& error);
+    void set_problem(const std::string& error);
+    void report_problem(std::string_view summary, const std::string& error);
+    void clear_problem();
+    void hurry_retry();
+    bool retry_failed_call();
 
     TaskSpec spec_;
     client::TaskRecord record_;
 
     // Not stored: what is under way in this process.
-    enum class Link { None, Recovering, Attached, AwaitingDriver, Refused };
+    enum class Link { None, Recovering, Attached, AwaitingDriver, Refused, Unreachable };
     Link link_ = Link::None;
     int stop_attempts_ = 0;
+    int64_t stop_began_ns_ = 0, stop_waited_ns_ = 0;  // 0 before the first attempt; the sum of the backoffs
+    std::optional<Problem> problem_;
+    int retries_ = 0;  // of the failing call
+    int64_t failing_since_ns_ = 0;
+    bool destroy_due_ = false;  // DestroyTask has failed, and has not been sent again
+    bool abandon_allowed_ = false;
     int lost_starts_ = 0;  // one after the other: of which the driver knew nothing afterwards
     bool setup_running_ = false;
     bool server_contacted_ = false;

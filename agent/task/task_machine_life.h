@@ -26,6 +26,7 @@ inline std::string text_of(const TaskAction& action) {
         }
         std::string operator()(const task_action::StopStart&) { return "give-up"; }
         std::string operator()(const task_action::Destroy&) { return "destroy"; }
+        std::string operator()(const task_action::Abandon&) { return "abandon"; }
         std::string operator()(const task_action::AwaitDriver&) { return "await-driver"; }
         std::string operator()(const task_action::ArmTimer& a) {
             return "timer " + format_duration(a.delay_ns);

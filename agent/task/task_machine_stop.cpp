@@ -10,9 +10,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int kStopAttemptsMax = 5;
 constexpr int64_t kStopRetryNs = 5 * kSecond;
-constexpr int64_t kStopRetryMaxNs = 2 * kMinute;
 
 }  // namespace
 
@@ -38,6 +36,7 @@ void TaskMachine::on(const task_event::Kill& kill) {
             persist();
             break;
         case client::STARTING:
+            show(events::killing(tick_.now_ns, "Cancelling the task's start", spec_.kill_timeout_ns));
             persist();
             if (link_ == Link::None) stop_start();
             break;
@@ -58,6 +57,7 @@ void TaskMachine::on(const task_event::Kill& kill) {
             persist();
             break;
     }
+    hurry_retry();
     actions_.emplace_back(task_action::Report{});
 }
 
@@ -98,6 +98,7 @@ void TaskMachine::stop_when_possible() {
         if (link_ == Link::Refused) return end_instance();
     }
     persist();
+    hurry_retry();
     actions_.emplace_back(task_action::Report{});
 }
 
@@ -135,6 +136,10 @@ void TaskMachine::skip_shutdown_delay() {
 }
 
 void TaskMachine::send_stop() {
+    if (stop_attempts_ == 0) {
+        stop_began_ns_ = tick_.now_ns;
+        stop_waited_ns_ = 0;
+    }
     actions_.emplace_back(task_action::StopTask{record_.task_id(), spec_.kill_timeout_ns, spec_.kill_signal});
 }
 
@@ -145,31 +150,18 @@ void TaskMachine::stop_start() {
 }
 
 void TaskMachine::on(const task_event::TimerFired&) {
+    if (retry_failed_call()) return;
     const bool stop_due = !record_.stop_delayed() || stop_attempts_ > 0;
     if (record_.phase() == client::DELAY) {
         begin_setup();
         persist();
     } else if (record_.phase() == client::STARTING && (record_.kill() || stops_for_shutdown()) &&
-               link_ == Link::None) {
+               (link_ == Link::None || link_ == Link::Recovering)) {
         stop_start();
     } else if (record_.phase() == client::STOPPING && link_ == Link::Attached && stop_due) {
         record_.set_stop_delayed(true);
         send_stop();
     }
-}
-
-void TaskMachine::on(const task_event::StopFailed& failed) {
-    if (record_.phase() != client::STOPPING || link_ != Link::Attached) return;
-    if (++stop_attempts_ >= kStopAttemptsMax) {
-        // The driver cannot end it: the last means is to destroy it by force.
-        record_.set_last_error(fmt::format("failed to stop task: {}", failed.error));
-        link_ = Link::None;
-        end_instance();
-        return;
-    }
-    int64_t delay = kStopRetryNs;
-    for (int i = 1; i < stop_attempts_; ++i) delay = std::min(delay * 4, kStopRetryMaxNs);
-    actions_.emplace_back(task_action::ArmTimer{delay});
 }
 
 }  // namespace drover::agent

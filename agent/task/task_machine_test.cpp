@@ -79,6 +79,7 @@ TEST(TaskMachine, KillDuringTheStartEndsItAsSoonAsItRuns) {
     life.step(GateOpened{});
     life.step(SetupDone{});
     EXPECT_EQ(life.step(Kill{}), "persist STARTING, give-up, timer 5s, report");
+    EXPECT_EQ(life.record().state().events().rbegin()->type(), "Killing");
     EXPECT_EQ(life.step(TimerFired{}), "give-up, timer 5s");
     EXPECT_EQ(life.step(Started{}),
               "report, wait, persist RUNNING, persist STOPPING, report, stop SIGINT 5s");
@@ -139,20 +140,6 @@ TEST(TaskMachine, AStartThatNoDriverHeardOfLeavesNothingToDestroy) {
     EXPECT_EQ(life.step(StartFailed{"its plugin is not running", Retry::Yes, false}),
               "persist DELAY, timer 15s, report");
     EXPECT_FALSE(life.machine->holds_instance());
-}
-
-TEST(TaskMachine, AFailingStopIsRepeatedAndThenForced) {
-    Life life;
-    life.run();
-    life.step(Kill{});
-    EXPECT_EQ(life.step(StopFailed{"busy"}), "timer 5s");
-    EXPECT_EQ(life.step(TimerFired{}), "stop SIGINT 5s");
-    EXPECT_EQ(life.step(StopFailed{"busy"}), "timer 20s");
-    EXPECT_EQ(life.step(StopFailed{"busy"}), "timer 1m20s");
-    EXPECT_EQ(life.step(StopFailed{"busy"}), "timer 2m0s");
-    EXPECT_EQ(life.step(StopFailed{"busy"}), "persist EXITED, report, destroy");
-    EXPECT_EQ(life.step(Destroyed{}), "persist DEAD, report");
-    EXPECT_EQ(life.last(), "failed to stop task: busy");
 }
 
 TEST(TaskMachine, AStartThatFailsForGoodFailsTheTask) {
@@ -232,7 +219,7 @@ TEST(TaskMachine, RandomEventsNeverStartWithoutIntent) {
         Life life(round % 2 == 0);
         for (int i = 0; i < 60; ++i) {
             TaskInput input;
-            switch (next() % 18) {
+            switch (next() % 21) {
                 case 0:
                     input = GateOpened{};
                     break;
@@ -262,6 +249,15 @@ TEST(TaskMachine, RandomEventsNeverStartWithoutIntent) {
                     break;
                 case 17:
                     input = RecoverRefused{"x"};
+                    break;
+                case 18:
+                    input = Unreachable{"x"};
+                    break;
+                case 19:
+                    input = DestroyFailed{"x", static_cast<DestroyFailed::Cause>(next() % 4)};
+                    break;
+                case 20:
+                    input = AllowAbandon{};
                     break;
                 case 9:
                     input = DriverReady{};

@@ -8,20 +8,41 @@
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shutdown_times.h"
 #include "agent/task/start_environment.h"
+#include "agent/task/task_reaper.h"
 #include "agent/task/task_runner.h"
 #include "base/log.h"
 
 namespace drover::agent {
-namespace {
 
-// In a row, without an answer: of an instance that lives on, and of instances that die while they are asked. Then the
-// task is lost, or it would be shown as running for ever, and might kill its plugin for ever. A plugin that is killed
-// from outside again and again must not cost its tasks: the host asks for one that may be the reason alone, and last
-// (recover_queue.h), so that few deaths are many.
-constexpr int kSilencesMax = 3;
-constexpr int kDeathsMax = 5;
+// Takes over a copy that no record names, as after the loss of the state file, instead of starting another.
+void TaskRunner::find_earlier_copy(sdk::Capabilities capabilities) {
+    // A driver that cannot list its tasks delays only those that the servers have heard of before.
+    const bool may_exist = record().task_id().empty() && alloc_->task_states().contains(name_);
+    deps_.reaper->claim(
+        {task_->driver(), alloc_->id(), name_, may_exist},
+        on_strand([can = std::move(capabilities)](TaskRunner& self, Result<std::string> task_id) {
+            if (!task_id) return self.input(task_event::Unreachable{task_id.error().message()});
+            self.hooks_left_ |= !task_id->empty();
+            self.input(task_event::Listed{*task_id});
+            if (task_id->empty()) self.await_start_permit(can);
+        }));
+}
 
-}  // namespace
+void TaskRunner::update_reaper() {
+    std::optional<PluginProblem> problem;
+    if (const auto& failing = machine_->problem()) {
+        problem.emplace();
+        problem->set_kind(record().phase() == client::EXITED ? PluginProblem::TASK_NOT_REMOVED
+                                                             : PluginProblem::TASK_UNREACHABLE);
+        problem->set_plugin(task_->driver());
+        problem->set_alloc_id(alloc_->id());
+        problem->set_task(name_);
+        problem->set_error(failing->error);
+        problem->set_since(failing->since_ns);
+    }
+    deps_.reaper->track(alloc_->id(), name_, machine_->holds_instance() ? record().task_id() : "",
+                        std::move(problem));
+}
 
 void TaskRunner::perform(const task_action::RecoverTask& action) {
     auto found = driver();
@@ -61,27 +82,32 @@ std::shared_ptr<TaskContext> TaskRunner::context_of_running(sdk::Capabilities ca
 
 // The config is made anew; what belongs to the driver is in driver_state, empty when the agent died before it
 // had it.
+sdk::TaskHandle TaskRunner::stored_handle(sdk::TaskConfig config) const {
+    sdk::TaskHandle handle;
+    handle.config = std::move(config);
+    handle.config.id = record().task_id();
+    handle.version = record().handle().version();
+    handle.state = sdk::TaskState::Running;
+    handle.driver_state = record().handle().driver_state();
+    return handle;
+}
+
 void TaskRunner::recover_with(const std::string& task_id, Result<sdk::Capabilities> capabilities) {
+    if (task_id != record().task_id()) return;
     if (!capabilities) return input(task_event::DriverLost{});
     auto found = driver();
     if (!found) return input(task_event::RecoverFailed{found.error().message()});
     const auto context = context_of_running(std::move(*capabilities));
     if (!api_socket_ && api_socket_hook(*context, deps_.sockets))
         api_socket_ = std::move(context->api_socket);
-    const auto& record = machine_->record();
-    sdk::TaskHandle handle;
-    handle.config = std::move(context->config);
+    sdk::TaskHandle handle = stored_handle(std::move(context->config));
     if (!hooks_ || hooks_->any()) hook_context_ = context;
-    handle.config.id = task_id;
-    handle.version = record.handle().version();
-    handle.state = sdk::TaskState::Running;
-    handle.driver_state = record.handle().driver_state();
     const auto instance = (*found)->status();  // another one may have its place when the answer comes
     // Lost meanwhile; who is asked must be known, to be blamed.
     if (instance.generation == 0) return input(task_event::DriverLost{});
     auto answered = on_strand([driver = *found, instance](TaskRunner& self, Result<void> result) {
         if (!result) return self.recover_failed(*driver, instance.generation, result.error());
-        self.connect_tries_ = self.recover_silences_ = self.recover_deaths_ = 0;
+        self.connect_tries_ = self.recover_deaths_ = 0;
         self.absence_told_ = false;
         self.finish_recovery(*driver, instance.build);
     });
@@ -124,18 +150,18 @@ client::NetworkOverride TaskRunner::network_record(const std::optional<sdk::Driv
 // handle.
 void TaskRunner::recover_failed(Driver& driver, uint64_t asked, const Error& error) {
     if (plugin_lost(error)) {
-        const bool lives = driver.status().generation == asked;
-        if (outcome_unknown(error)) ++(lives ? recover_silences_ : recover_deaths_);
-        if (recover_silences_ < kSilencesMax && recover_deaths_ < kDeathsMax) return input(task_event::DriverLost{});
-        const auto lost = fmt::format("its plugin {} at RecoverTask {} times in a row: {}",
-                                      lives ? "did not answer" : "died", lives ? recover_silences_ : recover_deaths_,
-                                      error.message());
-        recover_silences_ = recover_deaths_ = 0;
-        return input(task_event::RecoverFailed{lost});
+        if (plugin_down(error)) return input(task_event::DriverLost{});
+        const bool timed_out = driver.status().generation == asked;
+        if (timed_out) return input(task_event::Unreachable{error.message()});
+        if (++recover_deaths_ < kRecoverDeathsMax) return input(task_event::DriverLost{});
+        return input(
+            task_event::RecoverFailed{fmt::format("its plugin died at RecoverTask {} times in a row: {}",
+                                                  std::exchange(recover_deaths_, 0), error.message())});
     }
     const auto status = driver.status();
     // Replaced meanwhile: a refusal counts for the executable that gave it, so the next one is asked as well.
     if (status.generation != asked) return input(task_event::DriverLost{});
+    if (error.retry() == Retry::Yes) return input(task_event::Unreachable{error.message()});
     if (machine_->of_earlier_boot()) {
         if (earlier_shutdown_ns() != 0) input(task_event::Interrupt{true});
         return input(task_event::RecoverFailed{"the machine was restarted: " + error.message()});

@@ -84,6 +84,7 @@ void TaskRunner::begin_fresh(const std::string& boot_id) {
 
 void TaskRunner::begin_loaded(client::TaskRecord record) {
     machine_ = std::make_unique<TaskMachine>(TaskMachine::loaded(spec(), std::move(record)));
+    update_reaper();
     hooks_left_ = machine_->begun() || started() || !hook_state(kNomadLeftovers).empty();
     if (const uint32_t id = machine_->record().dynamic_user(); id != 0) user_.emplace(deps_.users, id);
     for (const auto& event : machine_->record().state().events())
@@ -114,6 +115,7 @@ void TaskRunner::input(const TaskInput& event) {
     const LifecycleState before = lifecycle_state();
     for (auto& action : machine_->step(event, tick())) queue_.push_back(std::move(action));
     log_events();
+    update_reaper();
     if (machine_->dead() && !was_dead) release_all();
     if (const auto phase = lifecycle_state().phase; phase != client::SETUP && phase != client::STARTING) {
         permit_.reset();
@@ -245,13 +247,17 @@ void TaskRunner::ask_capabilities() {
             return self.setup_failed(events::driver_failure(unix_now(), error.message()),
                                      plugin_lost(error) ? Retry::Yes : error.retry());
         }
-        self.begin_wait("other tasks on the node to start");
-        self.deps_.start_limiter->take(
-            self.on_strand([can = std::move(*result)](TaskRunner& next, StartLimiter::Permit permit) {
-                next.permit_ = std::move(permit);
-                next.run_hooks(can);
-            }));
+        self.find_earlier_copy(std::move(*result));
     }));
+}
+
+void TaskRunner::await_start_permit(sdk::Capabilities capabilities) {
+    begin_wait("other tasks on the node to start");
+    deps_.start_limiter->take(
+        on_strand([can = std::move(capabilities)](TaskRunner& self, StartLimiter::Permit permit) {
+            self.permit_ = std::move(permit);
+            self.run_hooks(can);
+        }));
 }
 
 void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
@@ -312,6 +318,8 @@ void TaskRunner::perform(const task_action::StartTask& action) {
     auto found = driver();
     logs_drained_ = true;  // unless it starts: Destroy looks again
     if (!found) return input(task_event::StartFailed{found.error().message(), Retry::No, false});
+    // The stop arrived while the task's ID was being stored.
+    if (record().kill()) return input(task_event::StartFailed{"the task was stopped", Retry::No, false});
     config_.id = action.task_id;
     connect_tries_ = 0;
     if (const auto& given = config_.resources.linux_resources; given.cpuset_cpus.empty())
@@ -361,8 +369,7 @@ void TaskRunner::perform(const task_action::WaitTask& action) {
 
 // A driver that cannot give up a start does not know the task yet; then it is stopped as soon as it runs.
 void TaskRunner::perform(const task_action::StopStart& action) {
-    if (auto found = driver())
-        (*found)->stop_task(action.task_id, action.timeout_ns, action.signal, [](const Result<void>&) {});
+    if (auto found = driver()) (*found)->cancel_start(action.task_id, action.timeout_ns, action.signal);
 }
 
 void TaskRunner::perform(const task_action::SendSignal& action) {

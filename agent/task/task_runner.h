@@ -24,6 +24,7 @@ namespace drover::agent {
 class SharedCores;
 class StartLimiter;
 class Store;
+class TaskReaper;
 class Tokens;
 
 class TaskRunner final : public TaskControl, public std::enable_shared_from_this<TaskRunner> {
@@ -41,6 +42,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
         std::shared_ptr<Tokens> tokens;
         std::shared_ptr<SharedCores> cores;
         std::shared_ptr<StartLimiter> start_limiter;
+        std::shared_ptr<TaskReaper> reaper;
         DriverLookup driver;
         NodeSource node;
         const agentconfig::Client& client;
@@ -111,6 +113,11 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void set_hook_state(const std::string& hook, const std::string& what) override;
 
  private:
+    // After this many plugin crashes in a row during RecoverTask, the task is destroyed, or it might crash
+    // its plugin for ever. A plugin that is killed from outside costs no task: the host recovers the suspects
+    // alone and last (recover_queue.h).
+    static constexpr int kRecoverDeathsMax = 5;
+
     void use(std::shared_ptr<const model::Allocation> alloc);
     void pump();
     void perform(const task_action::Persist& action);
@@ -122,6 +129,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void perform(const task_action::StopTask& action);
     void perform(const task_action::StopStart& action);
     void perform(const task_action::Destroy& action);
+    void perform(const task_action::Abandon& action);
     void perform(const task_action::AwaitDriver& action);
     void perform(const task_action::ArmTimer& action);
     void perform(const task_action::SendSignal& action);
@@ -139,6 +147,8 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     Status attached() const;  // Unavailable while the driver does not have the task in hand
     TaskContext make_context(sdk::Capabilities capabilities) const;
     void ask_capabilities();
+    void find_earlier_copy(sdk::Capabilities capabilities);
+    void await_start_permit(sdk::Capabilities capabilities);
     void run_hooks(sdk::Capabilities capabilities);
     void decode_config();
     // Notes that the start now waits for `what`, which a task event names if it takes long.
@@ -160,12 +170,17 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     std::shared_ptr<TaskContext> context_of_running(sdk::Capabilities capabilities) const;
     void setup_failed(model::TaskEvent event, Retry retry);
     void recover_with(const std::string& task_id, Result<sdk::Capabilities> capabilities);
+    sdk::TaskHandle stored_handle(sdk::TaskConfig config) const;
     void finish_recovery(Driver& driver, const std::string& build);
     int64_t earlier_shutdown_ns() const;
     static client::NetworkOverride network_record(const std::optional<sdk::DriverNetwork>& network);
     void recover_failed(Driver& driver, uint64_t asked, const Error& error);  // asked: which instance
-    void destroy_in_driver(const std::string& task_id);
-    void destroy_later(const std::string& task_id, const std::string& why);
+    enum class Recovered : bool { No, Yes };  // whether RecoverTask has just succeeded
+    void destroy_in_driver(const std::string& task_id, Recovered recovered = Recovered::No);
+    void destroy_refused(const Error& error, sdk::Capabilities capabilities);
+    void destroy_failed(const Error& error, task_event::DestroyFailed::Cause cause);
+    void finish_destroy();
+    void update_reaper();
     void when_connected(std::function<void()> then);
     void send_warning(const std::string& signal, bool to_all, std::function<void(const Status&)> done);
     void release_all();
@@ -215,12 +230,11 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     uint64_t connected_serial_ = 0;  // which subscription a callback belongs to
     int connect_tries_ = 0;
     bool absence_told_ = false;  // that its driver is not installed any more
-    int recover_silences_ = 0, recover_deaths_ = 0;  // since the last answer to RecoverTask
+    int recover_deaths_ = 0;     // since the last answer to RecoverTask
     uint64_t refused_by_ = 0;  // the generation that could not take the task over
     boost::asio::steady_timer timer_;
     uint64_t timer_serial_ = 0;
     boost::asio::steady_timer retry_timer_;
-    int64_t destroy_retries_ = 0;
     std::deque<std::function<void(Status)>> signal_done_;  // one for each SendSignal on its way, in order
 
     std::unique_ptr<OpenCall> stats_;

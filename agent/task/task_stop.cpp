@@ -33,7 +33,9 @@ void TaskRunner::perform(const task_action::StopTask& action) {
                 if (self.record().task_id() != task_id || result || plugin_down(result.error())) return;
                 log::warn(kTaskLog, "failed to stop task",
                           {{"task_id", task_id}, {"error", result.error().message()}});
-                self.input(task_event::StopFailed{result.error().message()});
+                const bool answered = !outcome_unknown(result.error());
+                self.input(task_event::StopFailed{result.error().message(),
+                                                  answered ? result.error().retry() : Retry::Yes, answered});
             }));
         failpoint("stop_sent");
     };

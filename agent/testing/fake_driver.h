@@ -109,10 +109,15 @@ class FakeDriver : public Driver {
     OnStart on_start = OnStart::Work;
     bool up = true;
     bool stop_ends = true;
+    std::optional<Error> stop_error;
     uint64_t generation = 1;
     std::string build = "b1";            // of its executable
     std::optional<Error> recover_error;  // what every RecoverTask answers
     std::deque<Error> destroy_errors;    // of the next calls of DestroyTask, one each
+    std::optional<Error> destroy_error;  // of all later calls
+    std::optional<Error> list_error = Error(Code::Unimplemented, "no ListTasks");
+    size_t listings = 0;
+    bool destroys_only_held = false;     // as drivers written for Nomad do
     int deaths_at_recover = 0;           // so many instances die of the call
     sdk::Capabilities abilities;
     // What the node's device plugins answer; null: it has none.
@@ -192,6 +197,18 @@ class FakeDriver : public Driver {
         changed.notify_all();
         later([done] { done({}); });
     }
+    void list_tasks(Done<std::vector<std::string>> done) override {
+        std::lock_guard lock(mutex);
+        ++listings;
+        changed.notify_all();
+        if (list_error) return later([done, error = *list_error] { done(error); });
+        std::vector<std::string> ids;
+        for (const auto& [id, task] : tasks) ids.push_back(id);
+        later([done, ids] { done(ids); });
+    }
+    void cancel_start(const std::string& task_id, int64_t timeout_ns, const std::string& signal) override {
+        stop_task(task_id, timeout_ns, signal, [](const Status&) {});
+    }
     std::unique_ptr<OpenCall> wait_task(const std::string& task_id, Done<sdk::ExitResult> done) override {
         std::lock_guard lock(mutex);
         const auto found = tasks.find(task_id);
@@ -213,6 +230,7 @@ class FakeDriver : public Driver {
             std::lock_guard lock(mutex);
             stopped.push_back(task_id);
             if (!up) return later([done] { done(make_error(Code::Unavailable, "plugin is not running")); });
+            if (stop_error) return later([done, error = *stop_error] { done(error); });
             if (stop_ends) end(task_id, 130, waiting);
             changed.notify_all();
         }
@@ -227,6 +245,10 @@ class FakeDriver : public Driver {
             later([done, error = destroy_errors.front()] { done(error); });
             return destroy_errors.pop_front();
         }
+        changed.notify_all();
+        if (destroy_error) return later([done, error = *destroy_error] { done(error); });
+        if (destroys_only_held && (!tasks.contains(task_id) || !tasks[task_id].held))
+            return later([done] { done(make_error(Code::Unknown, "task not found for given id")); });
         tasks.erase(task_id);
         changed.notify_all();
         later([done] { done({}); });

@@ -102,8 +102,8 @@ class Recover(unittest.TestCase):
         self.kill_both()
         self.expect_others_held()
         pid = self.plugin()["PID"]
-        self.assertEqual(self.agent.allocs("bad")[0]["ClientStatus"], "running")  # nobody knows better yet
-        self.expect_bad_lost("its plugin did not answer at RecoverTask 3 times in a row", 150)
+        wait_for("the event", lambda: "Cannot tell yet whether the task exists" in str(self.agent.allocs("bad")))
+        self.assertEqual(self.agent.allocs("bad")[0]["ClientStatus"], "running")
         self.assertEqual(self.plugin()["PID"], pid)  # it answers everything else
         self.expect_others_as_they_were()
 
