@@ -40,6 +40,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
     install_plan.cpp
     install_probe.cpp
     install_trial.cpp
+    list_tasks.cpp
     msgpack.cpp
     plugin_claims.cpp
     plugin_host.cpp
