@@ -108,6 +108,17 @@ drover_room(NAME cli PCH FULL
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls
   LIBS re2 drover_daemon_config drover_simulation drover_replay drover_agent_host drover_agent_store drover_agent_task drover_sdk_testing)
 
+# The projects that `plugin new` creates.
+file(GLOB plugin_templates CONFIGURE_DEPENDS plugin/templates/*/*)
+set(embed_templates ${PROJECT_SOURCE_DIR}/cmake/embed_plugin_templates.cmake)
+add_custom_command(OUTPUT plugin_template_files.cpp DEPENDS ${plugin_templates} ${embed_templates} VERBATIM
+  COMMAND ${CMAKE_COMMAND} -DTEMPLATES=${CMAKE_CURRENT_SOURCE_DIR}/plugin/templates -DOUTPUT=plugin_template_files.cpp
+    -P ${embed_templates})
+add_library(drover_plugin_templates STATIC ${CMAKE_CURRENT_BINARY_DIR}/plugin_template_files.cpp)
+target_link_libraries(drover_plugin_templates PRIVATE drover_flags_generated)
+set_target_properties(drover_plugin_templates PROPERTIES UNITY_BUILD OFF)
+target_link_libraries(drover_cli PRIVATE drover_plugin_templates)
+
 # Sets up a machine or a user's CLI for a cluster.
 drover_room(NAME cli_setup ROOM cli PCH FULL
   SRCS

@@ -27,6 +27,11 @@ install(FILES ${CMAKE_SOURCE_DIR}/LICENSE ${CMAKE_SOURCE_DIR}/README.md ${packag
   DESTINATION share/doc/drover)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs ${CMAKE_SOURCE_DIR}/examples DESTINATION share/doc/drover)
 
+# The plugin protocol, for plugins in other languages. They find it from the path of `drover`, also in a build tree.
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/proto/plugin DESTINATION share/drover/proto)
+file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/share/drover/proto)
+file(CREATE_LINK ${CMAKE_SOURCE_DIR}/proto/plugin ${CMAKE_BINARY_DIR}/share/drover/proto/plugin SYMBOLIC)
+
 install(CODE "set(DROVER_PROGRAM \"${CMAKE_BINARY_DIR}/bin/drover\")
   set(DROVER_SOURCE \"${CMAKE_SOURCE_DIR}\")
   string(TIMESTAMP DROVER_DATE %Y-%m-%d UTC)
@@ -80,7 +85,7 @@ set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/packaging/debian/*)
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
 set(CPACK_STRIP_FILES ON)
-# Not the SDK: plugins' authors install that from the sources.
+# The SDK has its own package (DroverSdkPackage.cmake).
 set(CPACK_INSTALL_CMAKE_PROJECTS
   "${CMAKE_BINARY_DIR};drover;Unspecified;/" "${CMAKE_BINARY_DIR};drover;manuals;/" "${CMAKE_BINARY_DIR};drover;debian;/")
 include(CPack)

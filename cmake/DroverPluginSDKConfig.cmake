@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-# find_package(DroverPluginSDK) gives the target Drover::PluginSDK, all that a driver or device plugin links.
+# find_package(DroverPluginSDK) gives the target Drover::PluginSDK, all that a driver or device plugin links,
+# Drover::PluginTesting, and DroverPluginSDK_PROTO_PATH, the import path of the protocol's files.
 include(${CMAKE_CURRENT_LIST_DIR}/DroverNeeds.cmake)
 drover_missing(drover_missing_packages ${DROVER_PLUGIN_NEEDS})
 if(drover_missing_packages)
@@ -14,3 +15,28 @@ find_dependency(PkgConfig)
 include(${CMAKE_CURRENT_LIST_DIR}/DroverGrpc.cmake)
 get_filename_component(drover_sdk_prefix ${CMAKE_CURRENT_LIST_DIR}/../../.. ABSOLUTE)
 include(${CMAKE_CURRENT_LIST_DIR}/DroverPluginSDKTarget.cmake)
+set(DroverPluginSDK_PROTO_PATH ${drover_sdk_prefix}/share/drover-plugin-sdk)
+
+# A component is a file DroverPluginSDK-NAME.cmake that defines Drover::NAME. One that cannot, for example because a
+# package is missing, sets DroverPluginSDK_NOT_FOUND_MESSAGE and leaves the target undefined.
+foreach(drover_component IN LISTS DroverPluginSDK_FIND_COMPONENTS)
+  unset(DroverPluginSDK_NOT_FOUND_MESSAGE)
+  include(${CMAKE_CURRENT_LIST_DIR}/DroverPluginSDK-${drover_component}.cmake OPTIONAL)
+  if(TARGET Drover::${drover_component})
+    set(DroverPluginSDK_${drover_component}_FOUND TRUE)
+    continue()
+  endif()
+  set(DroverPluginSDK_${drover_component}_FOUND FALSE)
+  if(NOT DroverPluginSDK_FIND_REQUIRED_${drover_component})
+    continue()
+  endif()
+  if(NOT DroverPluginSDK_NOT_FOUND_MESSAGE)
+    file(GLOB drover_components ${CMAKE_CURRENT_LIST_DIR}/DroverPluginSDK-*.cmake)
+    list(TRANSFORM drover_components REPLACE ".*/DroverPluginSDK-(.*)\\.cmake$" "\\1")
+    list(JOIN drover_components ", " drover_components)
+    set(DroverPluginSDK_NOT_FOUND_MESSAGE
+      "the SDK in ${drover_sdk_prefix} has no component ${drover_component}; it has [${drover_components}]")
+  endif()
+  set(DroverPluginSDK_FOUND FALSE)
+  return()
+endforeach()

@@ -12,4 +12,10 @@ if(NOT TARGET Drover::PluginSDK)
     INTERFACE_LINK_OPTIONS -Wl,--as-needed  # drops fmt's shared library, since the SDK contains its code
     INTERFACE_LINK_LIBRARIES
       "fmt::fmt;$<IF:$<BOOL:$<TARGET_PROPERTY:DROVER_SHARED_RUNTIME>>,drover_grpc,drover_grpc_static>;Threads::Threads")
+
+  # The test host (drover/testing.h), for a plugin's own tests.
+  add_library(Drover::PluginTesting STATIC IMPORTED GLOBAL)
+  set_target_properties(Drover::PluginTesting PROPERTIES
+    IMPORTED_LOCATION ${drover_sdk_prefix}/lib/libdrover_sdk_testing.a
+    INTERFACE_LINK_LIBRARIES Drover::PluginSDK)
 endif()

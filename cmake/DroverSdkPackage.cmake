@@ -1,6 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-# For authors on Debian: drover-plugin-sdk.pc, for projects without CMake, and the package libdrover-plugin-sdk-dev:
-# cmake --build --preset release --target sdk_package
+# The SDK's Debian package and relocatable archive, and their files other than libraries and headers:
+# cmake --build --preset release --target sdk_package sdk_archive
+set(sdk_docs share/doc/libdrover-plugin-sdk-dev)
+
+# No path is shared with drover's own package, so that the two are installed and upgraded independently.
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/proto/plugin DESTINATION share/drover-plugin-sdk/proto COMPONENT plugin-sdk)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs ${PROJECT_SOURCE_DIR}/examples DESTINATION ${sdk_docs} COMPONENT plugin-sdk)
+install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION ${sdk_docs} COMPONENT plugin-sdk)
+install(FILES ${PROJECT_SOURCE_DIR}/packaging/doc/sdk-copyright DESTINATION ${sdk_docs} RENAME copyright
+  COMPONENT plugin-sdk)
+install(CODE "execute_process(COMMAND \"${PROJECT_SOURCE_DIR}/packaging/bundle_libraries.py\" sdk
+  \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\" COMMAND_ERROR_IS_FATAL ANY)" COMPONENT plugin-sdk-notices EXCLUDE_FROM_ALL)
+
+# For projects without CMake.
 get_target_property(grpc_link drover_grpc_static INTERFACE_LINK_LIBRARIES)
 get_target_property(link_options drover_grpc_static INTERFACE_LINK_OPTIONS)
 list(PREPEND grpc_link ${link_options} -Wl,--as-needed)
@@ -30,14 +42,25 @@ set(CPACK_PACKAGE_VENDOR drover)
 set(CPACK_PACKAGE_FILE_NAME libdrover-plugin-sdk-dev)
 set(CPACK_PACKAGE_CONTACT \"The drover authors\")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY \"Driver and device plugins for drover and Nomad, in C++20\")
-set(CPACK_PACKAGE_DESCRIPTION \"Library, headers and find_package(DroverPluginSDK) for authors of plugins.\")
+set(CPACK_PACKAGE_DESCRIPTION \"Libraries, headers, protocol files and a test host for authors of plugins.\")
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS \"@depends@\")
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS \"libarchive-dev, libisal-dev, libyaml-dev\")  # for the optional components
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
-set(CPACK_INSTALL_CMAKE_PROJECTS \"@PROJECT_BINARY_DIR@;drover;plugin-sdk;/\")
+set(CPACK_INSTALL_CMAKE_PROJECTS \"@PROJECT_BINARY_DIR@;drover;plugin-sdk;/\"
+  \"@PROJECT_BINARY_DIR@;drover;plugin-sdk-notices;/\")
+set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS
+  OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 set(CPACK_CMAKE_GENERATOR Ninja)
 ")
 add_custom_target(sdk_package COMMAND ${CMAKE_CPACK_COMMAND} --config CPackSdk.cmake
   WORKING_DIRECTORY ${PROJECT_BINARY_DIR} DEPENDS drover_sdk_bundle VERBATIM)
+
+# The name must not match drover-*.tar.gz, by which scripts find drover's own archive.
+set(sdk_archive ${PROJECT_BINARY_DIR}/libdrover-plugin-sdk-${PROJECT_VERSION}-linux-${CMAKE_SYSTEM_PROCESSOR}.tar.gz)
+add_custom_target(sdk_archive
+  COMMAND ${CMAKE_COMMAND} -DBUILD=${PROJECT_BINARY_DIR} -DOUTPUT=${sdk_archive}
+    -P ${CMAKE_CURRENT_LIST_DIR}/write_sdk_archive.cmake
+  DEPENDS drover_sdk_bundle COMMENT "Creating ${sdk_archive}" VERBATIM)

@@ -55,11 +55,14 @@ def write_notices(packages: set[str], notices: Path) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("format", choices=["deb", "archive"])
+    parser.add_argument("format", choices=["deb", "archive", "sdk"])
     parser.add_argument("prefix", type=Path)
-    parser.add_argument("static_libraries", type=Path, nargs="+")
+    parser.add_argument("static_libraries", type=Path, nargs="*")
     args = parser.parse_args()
     os.umask(0o022)
+    if args.format == "sdk":  # it has only static libraries
+        write_notices(owning_packages([]), args.prefix / "share/doc/libdrover-plugin-sdk-dev/notices")
+        return
     libraries = shared_libraries(args.prefix)
     bundled = [path for path in libraries if args.format == "archive" or BUNDLED_IN_DEB.fullmatch(path.name)]
     for library in bundled:

@@ -94,6 +94,7 @@ file(GENERATE OUTPUT ${PROJECT_BINARY_DIR}/plugin_sdk.ar CONTENT "${script}SAVE\
 add_custom_command(OUTPUT ${bundle} DEPENDS ${parts}
   COMMAND ${CMAKE_COMMAND} -E rm -f ${bundle}
   COMMAND ${CMAKE_AR} -M < ${PROJECT_BINARY_DIR}/plugin_sdk.ar VERBATIM)
+set_target_properties(drover_sdk_testing PROPERTIES ARCHIVE_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib)
 if(DROVER_SANITIZE)
   return()
 endif()
@@ -108,14 +109,15 @@ if(NOT PROJECT_IS_TOP_LEVEL)
     OUTPUT_QUIET COMMAND_ERROR_IS_FATAL ANY)
   include(DroverPluginSDKTarget)
   add_dependencies(Drover::PluginSDK drover_sdk_bundle)
+  add_dependencies(Drover::PluginTesting drover_sdk_testing)
   return()
 endif()
-add_custom_target(drover_sdk_bundle ALL DEPENDS ${bundle})
-install(FILES ${bundle} DESTINATION lib COMPONENT plugin-sdk)
+add_custom_target(drover_sdk_bundle ALL DEPENDS ${bundle} drover_sdk_testing)
+install(FILES ${bundle} $<TARGET_FILE:drover_sdk_testing> DESTINATION lib COMPONENT plugin-sdk)
 install(CODE "set(DROVER_SOURCE \"${PROJECT_SOURCE_DIR}\")" COMPONENT plugin-sdk)
 install(SCRIPT ${PROJECT_SOURCE_DIR}/cmake/install_sdk_headers.cmake COMPONENT plugin-sdk)
 include(CMakePackageConfigHelpers)
-write_basic_package_version_file(${PROJECT_BINARY_DIR}/DroverPluginSDKConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
+write_basic_package_version_file(${PROJECT_BINARY_DIR}/DroverPluginSDKConfigVersion.cmake COMPATIBILITY SameMajorVersion)
 install(FILES ${PROJECT_SOURCE_DIR}/cmake/DroverPluginSDKConfig.cmake ${PROJECT_SOURCE_DIR}/cmake/DroverGrpc.cmake
   ${PROJECT_SOURCE_DIR}/cmake/DroverNeeds.cmake ${PROJECT_SOURCE_DIR}/cmake/DroverPluginSDKTarget.cmake
   ${PROJECT_BINARY_DIR}/DroverPluginSDKConfigVersion.cmake DESTINATION lib/cmake/DroverPluginSDK COMPONENT plugin-sdk)

@@ -2,6 +2,9 @@
 // plugin new: writes a project for a driver or device plugin that builds against the installed SDK as it is.
 #include <sys/stat.h>
 
+#include <array>
+#include <map>
+
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
@@ -18,10 +21,28 @@ bool usable_name(std::string_view name) {
     return name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_-") == std::string_view::npos;
 }
 
-struct File {
-    const char* name;
-    const char* text;
+struct PluginProject {
+    std::string_view kind, template_name;
+    std::array<std::string_view, 3> folders;  // of cli/plugin/templates; a later one overrides an earlier
 };
+
+constexpr PluginProject kPluginProjects[] = {
+    {"device", "cpp", {"cpp", "device"}},
+    {"driver", "cpp", {"cpp", "task", "process"}},
+    {"driver", "remote", {"cpp", "task", "remote"}},
+    {"driver", "python", {"task", "python"}},
+};
+
+Result<const PluginProject*> find_plugin_project(std::string_view kind, std::string_view template_name) {
+    std::vector<std::string> names;
+    for (const PluginProject& project : kPluginProjects) {
+        if (project.kind != kind) continue;
+        if (project.template_name == template_name) return &project;
+        names.emplace_back(project.template_name);
+    }
+    return make_error(Code::InvalidArgument, "-template: found {}, but the {} templates are: {}",
+                      quoted(template_name), kind, join(names, ", "));
+}
 
 int plugin_new(Invocation& in) {
     const std::string& kind = in.args[0];
@@ -33,24 +54,25 @@ int plugin_new(Invocation& in) {
                     "Unusable name {}: expected up to {} lower-case letters, digits, dashes and underscores, "
                     "beginning with a letter",
                     quoted(name), kNameMax);
-    const bool driver = kind == "driver";
+    const auto project = find_plugin_project(kind, in.text("template"));
+    if (!project) return usage_error(in, project.error().message());
     const std::string dir = fmt::format("drover-{}-{}", kind, name);
     if (::mkdir(dir.c_str(), 0755) != 0) {
         if (errno == EEXIST) return fail(in, "'{}' already exists", dir);
         return fail(in, "Error making the project: {}", Error::from_errno(dir).message());
     }
-    const File files[] = {{"CMakeLists.txt", kPluginCmake},
-                          {"main.cpp", driver ? kDriverMain : kDeviceMain},
-                          {"check.hcl", driver ? kDriverCheck : kDeviceCheck},
-                          {"example.nomad.hcl", driver ? kDriverJob : kDeviceJob}};
-    for (const File& file : files) {
-        const std::string text = replace_all(replace_all(file.text + 1, "@NAME@", name), "@KIND@", kind);
-        if (Status written = write_file(join_path(dir, file.name), text, 0644); !written) {
+    std::map<std::string_view, std::string_view> files;
+    for (const std::string_view folder : (*project)->folders)
+        for (const PluginTemplateFile& file : plugin_template_files())
+            if (file.folder == folder) files[file.name] = file.text;
+    for (const auto& [file, source] : files) {
+        const std::string text = replace_all(replace_all(source, "@NAME@", name), "@KIND@", kind);
+        if (Status written = write_file(join_path(dir, file), text, 0644); !written) {
             (void)remove_tree(dir);  // ours alone: it was made above
             return fail(in, "Error writing the project: {}", written.error().message());
         }
     }
-    in.io.line(fmt::format("Project of the {} plugin '{}' written to {}: CMakeLists.txt says how to build it",
+    in.io.line(fmt::format("Project of the {} plugin '{}' written to {}: README.md says how to build it",
                            kind, name, dir));
     return kExitOk;
 }
@@ -61,10 +83,15 @@ std::vector<Command> plugin_new_commands() {
     return {
         {.name = "plugin new",
          .synopsis = "Creates the project for a new plugin",
-         .usage = "<driver|device> <name>",
-         .description = "Creates the directory drover-<kind>-<name> with a CMake project, source code, a "
-                        "conformance test and an example job. It builds against the installed SDK.",
+         .usage = "[options] <driver|device> <name>",
+         .description = "Creates the directory drover-<kind>-<name> with source code, a conformance test, an "
+                        "example job, and a build that also makes a release file with its checksum.",
          .general = General::None,
+         .flags =
+             {{"template", FlagKind::Text,
+               "The kind of project: cpp (a device plugin, or a driver of local processes), remote (a C++ "
+               "driver for an external system) or python (a driver that needs no SDK).",
+               "cpp"}},
          .args = {2, 2, "This command takes two arguments: <driver|device> <name>"},
          .run = plugin_new},
     };

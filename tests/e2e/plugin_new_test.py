@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """`drover plugin new`: the project that it writes builds against an installed tree, and `drover plugin check` passes on
 the result; bad names and directories that exist are refused."""
+import hashlib
 import os
 import re
 import shutil
@@ -39,22 +40,32 @@ class PluginNew(unittest.TestCase):
         return subprocess.run([os.path.abspath(DROVER), "plugin", "new", *args], capture_output=True, text=True,
                               cwd=self.dir)
 
-    def builds_and_passes(self, kind, name):
-        done = self.new(kind, name)
+    def builds_and_passes(self, kind, name, *options, more_files=()):
+        done = self.new(*options, kind, name)
         self.assertEqual(done.returncode, 0, done.stderr)
         project = os.path.join(self.dir, f"drover-{kind}-{name}")
-        self.assertEqual(sorted(os.listdir(project)), ["CMakeLists.txt", "check.hcl", "example.nomad.hcl", "main.cpp"])
-        out = os.path.join(self.dir, "out-" + kind)
+        self.assertEqual(sorted(os.listdir(project)),
+                         ["CMakeLists.txt", "README.md", "check.hcl", "example.nomad.hcl", "main.cpp", *more_files])
+        out = os.path.join(self.dir, "out-" + name)
         configure = ("cmake", "-S", project, "-B", out, f"-DCMAKE_PREFIX_PATH={self.prefix}",
                      f"-DCMAKE_CXX_COMPILER={self.compiler}", "-DCMAKE_BUILD_TYPE=Debug")
         self.run_ok(*configure)  # where only the SDK is installed
         self.run_ok(*configure, f"-DDROVER={os.path.abspath(DROVER)}")
-        self.run_ok("cmake", "--build", out)
+        printed = self.run_ok("cmake", "--build", out, "--target", "release")
+        with open(os.path.join(out, "dist", f"drover-{kind}-{name}"), "rb") as release:
+            self.assertIn(f"{hashlib.sha256(release.read()).hexdigest()}  drover-{kind}-{name}\n", printed)
         report = self.run_ok("ctest", "--test-dir", out, "-V")
         self.assertRegex(report, r"\d+ passed, 0 failed")
+        return report
 
     def test_driver(self):
         self.builds_and_passes("driver", "hello-1")
+
+    def test_remote_driver(self):
+        self.addCleanup(shutil.rmtree, "/run/far-check", ignore_errors=True)
+        report = self.builds_and_passes("driver", "far", "-template", "remote", more_files=["spool.cpp", "spool.h"])
+        for check in ("recover/same-task", "runtime/environment", "outside/recover", "outside/destroy"):
+            self.assertRegex(report, rf"pass +{check} ")
 
     def test_device(self):
         self.builds_and_passes("device", "thing")
@@ -65,6 +76,8 @@ class PluginNew(unittest.TestCase):
             self.assertEqual(done.returncode, 1, name)
             self.assertIn("name" if not name.startswith("-") else "", done.stderr)
         self.assertEqual(self.new("gadget", "x").returncode, 1)
+        self.assertIn("the driver templates are: cpp, remote, python", self.new("-template", "go", "driver", "x").stderr)
+        self.assertIn("the device templates are: cpp", self.new("-template", "python", "device", "x").stderr)
         os.mkdir(os.path.join(self.dir, "drover-driver-there"))
         done = self.new("driver", "there")
         self.assertEqual(done.returncode, 1)

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The plugin SDK as an author has it: installed somewhere, found by find_package, the example plugins built outside of
 the tree with it by both compilers, run under a host that is not drover, and then by a real agent."""
-import glob
 import json
 import os
 import re
@@ -133,7 +132,7 @@ class Sdk(InstalledSdk):
         target, = re.findall(r"--target (\w+)\n +cmake --install .* --component plugin-sdk", DOCS)
         made = self.run_ok("ninja", "-C", BUILD_DIR, "-t", "inputs", target)
         self.assertIn("plugin-sdk/", made)
-        self.assertNotRegex(made, r"server-lite|agent/|proto/model|_test")
+        self.assertNotRegex(made, r"server-lite|agent/|proto/model|_test\b")
 
     def test_2_examples_build_outside(self):
         copy = os.path.join(self.dir, "project")  # nothing of the tree is near
@@ -219,12 +218,6 @@ task "ending" {{
         source = os.path.join(SOURCE, "examples", "plugins", "slots_device.cpp")
         self.run_ok("g++", "-std=c++20", source, "-o", plugin, *flags)
         self.assertEqual(libraries_beyond_glibc(plugin), set())
-
-    def test_5_as_a_debian_package(self):
-        self.run_ok("cpack", "--config", os.path.join(BUILD_DIR, "CPackSdk.cmake"), "-B", os.path.join(self.dir, "deb"),
-                    "-D", "CPACK_DEBIAN_COMPRESSION_TYPE=none")
-        package = glob.glob(os.path.join(self.dir, "deb", "libdrover-plugin-sdk-dev_*.deb"))
-        self.assertIn("usr/lib/pkgconfig/drover-plugin-sdk.pc", self.run_ok("dpkg-deb", "-c", *package))
 
     def test_5_missing_packages_are_named(self):
         done = subprocess.run(

@@ -97,7 +97,7 @@ class Installation(InRoot):
         share = self.root / self.prefix / "share"
         pages = [f"doc/drover/{page.relative_to(SOURCE)}" for page in SOURCE.glob("docs/**/*.md")]
         for name in (*pages, "doc/drover/LICENSE", "drover/drover.service", "drover/drover-tasks.service",
-                     "man/man1/drover.1.gz"):
+                     "drover/proto/plugin/driver.proto", "man/man1/drover.1.gz"):
             self.assertTrue((share / name).is_file(), name)
         notices = share / "doc/drover/notices"
         sources = {line.partition("=")[0] for line in (notices / "SOURCES").read_text().splitlines()}

@@ -17,3 +17,4 @@ drover_test_entry(NAME openapi LABEL e2e TIMEOUT 600
   COMMAND ${DROVER_SYSTEM_PYTHON} ${PROJECT_SOURCE_DIR}/tests/e2e/openapi_test.py)
 drover_test_entry(NAME round_trip LABEL e2e TIMEOUT 600
   COMMAND ${DROVER_SYSTEM_PYTHON} ${PROJECT_SOURCE_DIR}/tests/e2e/round_trip_test.py)
+drover_python_test(NAME sdk_reference LABEL golden SCRIPT sdk_reference_test.py)

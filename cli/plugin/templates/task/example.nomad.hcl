@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: Apache-2.0
+# drover job run example.nomad.hcl
+# The agent needs:  plugin_dir = "<where the binary is>"  and  plugin "drover-driver-@NAME@" { config {} }
+job "example" {
+  group "example" {
+    task "example" {
+      driver = "@NAME@"
+
+      config {
+        command = "/bin/sh"
+        args    = ["-c", "while :; do date; sleep 5; done"]
+      }
+
+      resources {
+        cpu    = 100
+        memory = 32
+      }
+    }
+  }
+}
