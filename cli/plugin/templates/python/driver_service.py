@@ -12,7 +12,7 @@ from typing import Any, AsyncIterator
 
 import msgpack  # type: ignore[import]
 from grpc import StatusCode  # type: ignore[import]
-from proto.plugin import driver_pb2 as pb  # type: ignore[import]
+from proto.plugin import driver_pb2 as pb, hclspec_pb2 as hcl, structs_pb2  # type: ignore[import]
 
 from task_monitor import Spec, Status
 from task_state import Task, launch_monitor
@@ -21,11 +21,11 @@ NAME = "@NAME@"
 VERSION = "0.1.0"
 HANDLE_VERSION = 1
 
-# The keys of a task's config block, as a Spec of proto/plugin/hclspec.proto.
-TASK_SCHEMA = {"object": {"attributes": {
-    "command": {"Attr": {"type": "string", "required": True}},
-    "args": {"Attr": {"type": "list(string)"}},
-}}}
+# The keys of a task's config block.
+TASK_SCHEMA = hcl.Spec(object=hcl.Object(attributes={
+    "command": hcl.Spec(Attr=hcl.Attr(type="string", required=True)),
+    "args": hcl.Spec(Attr=hcl.Attr(type="list(string)")),
+}))
 
 
 def prepare(task: Any) -> Spec:
@@ -79,7 +79,7 @@ class Driver:
             send_signals=True, mount_configs=pb.DriverCapabilities.NO_MOUNTS, self_contained=True))
 
     async def Fingerprint(self, request: Any, context: Any) -> AsyncIterator[Any]:
-        yield pb.FingerprintResponse(attributes={f"driver.{NAME}": {"bool_val": True}},
+        yield pb.FingerprintResponse(attributes={f"driver.{NAME}": structs_pb2.Attribute(bool_val=True)},
                                      health=pb.FingerprintResponse.HEALTHY, health_description="Healthy")
         await asyncio.Event().wait()  # the stream must stay open; yield again whenever the health changes
 
