@@ -111,7 +111,7 @@ def check_listed(all_files, findings):
     lists = {p: open(os.path.join(ROOT, p)).read() for p in all_files
              if p.endswith("CMakeLists.txt") or p.endswith(".cmake")}
     for path in all_files:
-        if not path.endswith((".cpp", ".c")):
+        if not path.endswith((".cpp", ".c")) or path.startswith("cli/plugin/templates/"):  # embedded by a glob
             continue
         name = os.path.basename(path)
         stem = re.sub(r"(_test|_fuzz)?\.(cpp|c)$", "", name)

@@ -76,7 +76,7 @@ class PluginNew(unittest.TestCase):
             self.assertEqual(done.returncode, 1, name)
             self.assertIn("name" if not name.startswith("-") else "", done.stderr)
         self.assertEqual(self.new("gadget", "x").returncode, 1)
-        self.assertIn("the driver templates are: cpp, remote, python", self.new("-template", "go", "driver", "x").stderr)
+        self.assertIn("driver templates are: cpp, remote, python", self.new("-template", "go", "driver", "x").stderr)
         self.assertIn("the device templates are: cpp", self.new("-template", "python", "device", "x").stderr)
         os.mkdir(os.path.join(self.dir, "drover-driver-there"))
         done = self.new("driver", "there")

@@ -65,7 +65,7 @@ class PythonDriver(unittest.TestCase):
         os.kill(agent.wait_processes(f"{PLUGIN} $", 1)[0], signal.SIGKILL)
         agent.kill9()
         agent.start()
-        wait_for("the recovered task", lambda: agent.cli("alloc", "signal", "-s", "HUP", alloc, ok=False).returncode == 0)
+        wait_for("the recovery", lambda: agent.cli("alloc", "signal", "-s", "HUP", alloc, ok=False).returncode == 0)
         logged("got HUP")
         self.assertEqual((agent.find_processes(f"{PLUGIN} monitor "), state()["Restarts"]), ([monitor], 0))
 

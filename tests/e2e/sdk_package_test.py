@@ -85,7 +85,8 @@ class SdkPackage(unittest.TestCase):
         self.assertIn("compatible with requested", self.configure("find_package(DroverPluginSDK 0.99 REQUIRED)")[1])
         later = shutil.copytree(self.sdk / CONFIG, self.work / "later" / CONFIG) / "DroverPluginSDKConfigVersion.cmake"
         later.write_text(later.read_text().replace(VERSION, "1.0.0"))
-        _, errors = self.configure("find_package(DroverPluginSDK 0.1 REQUIRED)", f"-DCMAKE_PREFIX_PATH={self.work}/later")
+        _, errors = self.configure("find_package(DroverPluginSDK 0.1 REQUIRED)",
+                                   f"-DCMAKE_PREFIX_PATH={self.work}/later")
         self.assertIn("version: 1.0.0", errors)
 
     def test_components(self) -> None:

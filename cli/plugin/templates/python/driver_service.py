@@ -12,7 +12,7 @@ from typing import Any, AsyncIterator
 
 import msgpack  # type: ignore[import]
 from grpc import StatusCode  # type: ignore[import]
-from proto.plugin import driver_pb2 as pb, hclspec_pb2 as hcl, structs_pb2  # type: ignore[import]
+from proto.plugin import driver_pb2 as pb, hclspec_pb2 as hcl, structs_pb2
 
 from task_monitor import Spec, Status
 from task_state import Task, launch_monitor
