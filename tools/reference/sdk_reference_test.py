@@ -100,6 +100,8 @@ class SdkReference(unittest.TestCase):
             macros = set(re.findall(r"(?m)^#define (\w*[A-Z0-9])\b", header.read_text())) - {"DROVER_CONCAT"}
             cls.declarations.required.setdefault(header, set()).update(macros)
             cls.declarations.names |= {("", macro) for macro in macros}
+        components = cls.prefix.glob("lib/cmake/DroverPluginSDK/DroverPluginSDK-*.cmake")
+        cls.declarations.names |= {("", file.stem.partition("-")[2]) for file in components}
 
     def page_of_each_header(self) -> dict[Path, Path]:
         rows = re.findall(r"(?m)^\| \[.*?\]\((.*?)\) \|(.*)", (PAGES / "README.md").read_text())
