@@ -51,11 +51,10 @@ set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_INSTALL_CMAKE_PROJECTS \"@PROJECT_BINARY_DIR@;drover;plugin-sdk;/\"
   \"@PROJECT_BINARY_DIR@;drover;plugin-sdk-notices;/\")
-set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS
-  OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 set(CPACK_CMAKE_GENERATOR Ninja)
 ")
-add_custom_target(sdk_package COMMAND ${CMAKE_CPACK_COMMAND} --config CPackSdk.cmake
+# CPack creates directories with the umask.
+add_custom_target(sdk_package COMMAND sh -c "umask 022 && '${CMAKE_CPACK_COMMAND}' --config CPackSdk.cmake"
   WORKING_DIRECTORY ${PROJECT_BINARY_DIR} DEPENDS drover_sdk_bundle VERBATIM)
 
 # The name must not match drover-*.tar.gz, by which scripts find drover's own archive.

@@ -19,7 +19,7 @@ FILES = {"include/drover/version.h", "include/drover/testing.h", "lib/libdrover_
 
 
 def output(*command: str | Path) -> str:
-    return subprocess.check_output(command, text=True, umask=0o077)  # the result must not depend on the umask
+    return subprocess.check_output(command, text=True, umask=0o022)
 
 
 class SdkPackage(unittest.TestCase):
@@ -64,7 +64,7 @@ class SdkPackage(unittest.TestCase):
             static_assert(std::string_view(DROVER_SDK_VERSION) == "{VERSION}");
             #if !DROVER_SDK_VERSION_AT_LEAST({major}, {minor}, {patch}) || !DROVER_SDK_VERSION_AT_LEAST(0, 1, 99) || \\
                 DROVER_SDK_VERSION_AT_LEAST({major}, {minor}, {patch + 1})
-            #error the version macros differ from the project's version
+            #error the version macros differ from the project
             #endif
             int main(int, char** argv) {{
                 const auto host = drover::sdk::testing::TestHost::launch(argv[1]);

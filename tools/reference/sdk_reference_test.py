@@ -49,7 +49,8 @@ class Declarations:
             return
         self.names.add((scope, name))
         inherited = any(child.get("kind") == "OverrideAttr" for child in children)
-        if kind in TYPES | FUNCTIONS and name and not inherited and not re.match(r"operator\b", name):
+        defined = kind != "CXXRecordDecl" or node.get("completeDefinition")
+        if kind in TYPES | FUNCTIONS and name and defined and not inherited and not re.match(r"operator\b", name):
             self.required.setdefault(node["loc"].get("expansionLoc", node["loc"])["file"], set()).add(name)
         self.bases |= {(name, base["type"]["qualType"].split("::")[-1]) for base in node.get("bases", [])}
         public = node.get("tagUsed") != "class"
@@ -80,6 +81,7 @@ def documented_names(text: str) -> Iterator[str]:
 
 
 class SdkReference(unittest.TestCase):
+    maxDiff = None
     prefix: Path
     headers: list[Path]
     declarations: Declarations
@@ -94,7 +96,7 @@ class SdkReference(unittest.TestCase):
         cls.headers = sorted(cls.prefix.glob("include/**/*.h"))
         cls.declarations = Declarations(subprocess.check_output(
             [str(clang), "-std=c++20", "-fsyntax-only", f"-I{cls.prefix}/include", "-Xclang", "-ast-dump=json",
-             "-Xclang", "-ast-dump-filter=drover", "-Xclang", "-skip-function-bodies", "-x", "c++", "-"],
+             "-Xclang", "-ast-dump-filter=drover", "-x", "c++", "-"],
             input="".join(f'#include "{header}"\n' for header in cls.headers), text=True))
         for header in cls.headers:
             macros = set(re.findall(r"(?m)^#define (\w*[A-Z0-9])\b", header.read_text())) - {"DROVER_CONCAT"}
@@ -119,12 +121,12 @@ class SdkReference(unittest.TestCase):
             words = set(re.findall(r"\w+", re.sub(r"\(.*?\)", " ", "\n".join(spans))))  # without parameters
             missing += [f"{page.name} lacks `{name}` of {header.name}"
                         for name in sorted(self.declarations.required.get(header, set()) - words)]
-        self.assertFalse(missing, "\n" + "\n".join(missing))
+        self.assertEqual(missing, [])
 
     def test_every_documented_name_exists(self) -> None:
         gone = [f"{page.name}: no header declares `{name}`" for page in sorted(PAGES.glob("*.md"))
                 for name in sorted(set(documented_names(page.read_text()))) if not self.declarations.declares(name)]
-        self.assertFalse(gone, "\n" + "\n".join(gone))
+        self.assertEqual(gone, [])
 
     def test_installed_files_mention_only_installed_files(self) -> None:
         roots = ("include", "include/drover", "share/drover-plugin-sdk", "share/doc/libdrover-plugin-sdk-dev")
@@ -132,7 +134,7 @@ class SdkReference(unittest.TestCase):
                    for file in (*self.headers, *self.prefix.glob("share/**/*.proto"))
                    for name in MENTIONED_FILE.findall(re.sub(r'#include <.*>|import "google/.*', "", file.read_text()))
                    if not any((self.prefix / root / name).exists() for root in roots)]
-        self.assertFalse(missing, "\n" + "\n".join(missing))
+        self.assertEqual(missing, [])
 
 
 if __name__ == "__main__":
