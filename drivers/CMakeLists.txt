@@ -3,6 +3,7 @@
 drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
   SRCS
     common/alloc_files.cpp
+    common/alloc_paths.cpp
     common/check_command.cpp
     common/command_path.cpp
     common/isolation.cpp
@@ -36,7 +37,9 @@ drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk 
     container/docker_config.cpp
     container/permissions.cpp
 )
+add_subdirectory(cdi)
 add_subdirectory(images)
+include(${PROJECT_SOURCE_DIR}/plugin-sdk/components.cmake)
 add_subdirectory(mock)
 add_subdirectory(raw_exec)
 add_subdirectory(exec)

@@ -14,23 +14,6 @@
 namespace drover::drivers {
 namespace {
 
-// For a resolved path; a dangling link is not missing.
-bool is_missing(const std::string& path) {
-    const auto found = find_resolved(path);
-    return !found && found.error().code() == Code::NotFound;
-}
-
-bool inside(const std::string& path, const std::string& dir) {
-    return path == dir || starts_with(path, dir == "/" ? dir : dir + "/");
-}
-
-std::vector<std::string> words(const std::string& path) {
-    std::vector<std::string> out;
-    for (const std::string& word : split(path, '/'))
-        if (!word.empty() && word != ".") out.push_back(word);
-    return out;
-}
-
 // The options of a bind, with the label that the agent's config has for all.
 std::string labelled(const std::string& options, const DockerPluginConfig& plugin) {
     if (!plugin.volumes || plugin.volumes->selinuxlabel.empty()) return options;
@@ -58,7 +41,7 @@ Result<std::string> host_path(const sdk::TaskConfig& task, const std::string& pa
     if (plugin.volumes_enabled()) return found;
     if (path[0] == '/') found = real_path(path).value_or("");  // what is missing is nowhere
     DROVER_TRY(const std::string alloc, real_path(task.alloc_dir));
-    if (!inside(found, alloc))
+    if (!is_inside(found, alloc))
         return Error(
             Code::PermissionDenied,
             fmt::format(
@@ -210,44 +193,6 @@ std::vector<std::string> named_volumes(const ContainerSpec& spec) {
     for (const auto& mount : spec.mounts)
         if (mount.type == "volume") add(mount.source);
     return out;
-}
-
-Result<std::string> path_in_alloc(const sdk::TaskConfig& task, const std::string& path,
-                                  std::string_view field) {
-    DROVER_TRY(std::string alloc, real_path(task.alloc_dir));
-    DROVER_TRY(std::string at, real_path(task.task_dir()));
-    auto escapes = [&] {
-        return invalid(fmt::format("{}: \"{}\" leads out of the allocation's directory", field, path));
-    };
-    bool missing = false;
-    for (const std::string& word : words(path)) {
-        // What is missing is made by the daemon, as it is named: it has no ".." to go back by.
-        if (word == ".." && missing) return escapes();
-        std::string next = at + "/" + word;
-        if (!missing) {
-            auto real = real_path(next);
-            if (real) next = *real;
-            // A dangling symlink leads who knows where.
-            else if (real.error().code() != Code::NotFound || !is_missing(next))
-                return escapes();
-            else
-                missing = true;
-        }
-        if (!inside(next, alloc)) return escapes();
-        at = next;
-    }
-    DROVER_CHECK(check_not_private(task, at, field));
-    return at;
-}
-
-Result<Directory::Entry> find_archive(const sdk::TaskConfig& task, const std::string& name) {
-    // In local/, as with Nomad, where artifacts go; or from the task's directory on, as volumes are named.
-    auto path = path_in_alloc(task, "local/" + name, "load");
-    if (!path || is_missing(*path)) path = path_in_alloc(task, name, "load");
-    if (!path) return std::move(path).error();
-    if (is_missing(*path))
-        return make_error(Code::NotFound, "load: \"{}\" does not exist in the task's directory", name);
-    return find_resolved(*path).context("load");
 }
 
 Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,

@@ -9,6 +9,7 @@
 #include "base/result.h"
 #include "cdi/spec.h"
 #include "drivers/common/alloc_files.h"
+#include "drivers/common/alloc_paths.h"
 #include "drivers/container/docker_config.h"
 #include "drover/types.h"
 
@@ -110,14 +111,5 @@ std::map<std::string, int32_t> container_ports(const sdk::TaskConfig& task, cons
 
 // The gateway of a network namespace, from the text of its /proc/PID/net/route; empty: it has none.
 std::string default_gateway(const std::string& routes);
-
-// `path` of the job, relative to the task's directory, where it really is; InvalidArgument with `field` when
-// it leads out of the allocation, also by a symlink. What does not exist yet is fine as long as its parents
-// stay inside.
-Result<std::string> path_in_alloc(const sdk::TaskConfig& task, const std::string& path,
-                                  std::string_view field);
-
-// The file that `load` names.
-Result<Directory::Entry> find_archive(const sdk::TaskConfig& task, const std::string& name);
 
 }  // namespace drover::drivers

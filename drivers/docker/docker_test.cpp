@@ -6,6 +6,7 @@
 #include "base/files.h"
 #include "base/json.h"
 #include "drivers/container/container_spec.h"
+#include "drivers/container/image_config.h"
 #include "drivers/docker/docker_request.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/engine.h"
@@ -448,24 +449,27 @@ TEST(RegistryAuth, FindsCredentialsWhereDockerWould) {
                                        "credHelpers":{"h.example":"test"}})"));
     DockerTaskConfig task;
     DockerPluginConfig plugin;
-    EXPECT_TRUE(find_credentials("a.example", task, plugin)->empty());
+    const auto find = [&](const std::string& registry) {
+        return find_credentials(registry, to_image_request(task), to_image_settings(plugin));
+    };
+    EXPECT_TRUE(find("a.example")->empty());
     plugin.auth = DockerPluginAuth{.config = config, .helper = ""};
-    auto found = find_credentials("a.example", task, plugin);
+    auto found = find("a.example");
     ASSERT_TRUE(found);
     EXPECT_EQ(found->username, "ann");
     EXPECT_EQ(found->password, "pass:word");
-    EXPECT_EQ(find_credentials("h.example", task, plugin)->username, "h.example");
-    EXPECT_TRUE(find_credentials("other.example", task, plugin)->empty());
-    auto bad = find_credentials("bad.example", task, plugin);
+    EXPECT_EQ(find("h.example")->username, "h.example");
+    EXPECT_TRUE(find("other.example")->empty());
+    auto bad = find("bad.example");
     ASSERT_FALSE(bad);
     EXPECT_EQ(bad.error().message().find("%"), std::string::npos);
     plugin.auth->helper = "test";
-    EXPECT_EQ(find_credentials("other.example", task, plugin)->username, "other.example");
-    EXPECT_TRUE(find_credentials("none.example", task, plugin)->empty());
+    EXPECT_EQ(find("other.example")->username, "other.example");
+    EXPECT_TRUE(find("none.example")->empty());
     plugin.auth->helper = "missing";
-    EXPECT_FALSE(find_credentials("other.example", task, plugin));
+    EXPECT_FALSE(find("other.example"));
     task.auth = DockerAuth{.username = "own", .password = "p", .email = "", .server_address = ""};
-    EXPECT_EQ(find_credentials("a.example", task, plugin)->username, "own");
+    EXPECT_EQ(find("a.example")->username, "own");
     ASSERT_TRUE(remove_tree(dir));
 }
 

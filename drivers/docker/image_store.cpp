@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "drivers/container/container_spec.h"
+#include "drivers/container/image_config.h"
 #include "drivers/images/registry_auth.h"
 
 namespace drover::drivers {
@@ -235,7 +236,7 @@ void ImageStore::give_up(const std::string& task_id) {
 Status ImageStore::pull(const ImageRef& image, const DockerTaskConfig& config,
                         const DockerPluginConfig& plugin, const Tell& tell, http::Canceller& canceller) {
     const std::string name = image.text();
-    auto credentials = find_credentials(image.registry, config, plugin);
+    auto credentials = find_credentials(image.registry, to_image_request(config), to_image_settings(plugin));
     if (!credentials) {
         if (!config.auth_soft_fail) return std::move(credentials).error().context("pull " + name);
         tell("No credentials for " + image.registry + ", trying without: " + credentials.error().message(),

@@ -14,6 +14,7 @@ drover_room(NAME drivers_images ROOM drivers DEPS base crypto http SUBS drivers_
     challenge.cpp
     collector.cpp
     decompress.cpp
+    derived.cpp
     downloads.cpp
     image.cpp
     import.cpp
@@ -23,6 +24,7 @@ drover_room(NAME drivers_images ROOM drivers DEPS base crypto http SUBS drivers_
     registries_conf.cpp
     registry.cpp
     resolve.cpp
+    retention.cpp
     signature_policy.cpp
     skopeo.cpp
     store.cpp
@@ -31,6 +33,12 @@ drover_room(NAME drivers_images ROOM drivers DEPS base crypto http SUBS drivers_
 )
 # toml++ is slow to compile.
 set_source_files_properties(registries_conf.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+drover_room(NAME sdk_images ROOM drivers DEPS base plugin-sdk SUBS drivers_images
+  SRCS
+    sdk_config.cpp
+    sdk_store.cpp
+)
+drover_test(NAME sdk_images SRCS sdk_store_test.cpp LIBS Drover::Images)
 drover_test(NAME image_formats SRCS formats_test.cpp LIBS drover_drivers_images)
 drover_fuzz(NAME image SRCS image_fuzz.cpp LIBS drover_drivers_images SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/image)
 drover_fuzz(NAME image_ref DEPS base

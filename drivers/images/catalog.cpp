@@ -38,6 +38,7 @@ Result<Record> Catalog::read_record(const std::string& key) const {
                   .blobs = strings_at(file, "blobs"),
                   .name = text_at(file, "name"),
                   .digest = text_at(file, "digest")};
+    if (std::string user = text_at(file, "pulled_by"); !user.empty()) record.pulled_by = std::move(user);
     auto parsed = parse_configuration(record.configuration);
     if (!parsed || parsed->diff_ids.size() != record.blobs.size())
         return make_error(Code::DataLoss, "{} is damaged", record_path(key));
@@ -51,21 +52,25 @@ Status Catalog::write_record(const std::string& key, const Record& record) const
                                                            {"configuration", record.configuration},
                                                            {"blobs", record.blobs},
                                                            {"name", record.name},
-                                                           {"digest", record.digest}}));
+                                                           {"digest", record.digest},
+                                                           {"pulled_by", record.pulled_by}}));
 }
 
 Result<Hold> Catalog::read_hold(const std::string& name) const {
     DROVER_TRY(const std::string text, read_file(hold_path(name)));
     const auto file = try_parse_json(text);
     if (!file.is_object()) return make_error(Code::DataLoss, "{} is damaged", hold_path(name));
-    return Hold{text_at(file, "dir"), text_at(file, "key"), strings_at(file, "chain_ids")};
+    return Hold{text_at(file, "dir"), text_at(file, "key"), strings_at(file, "chain_ids"),
+                text_at(file, "image_id")};
 }
 
 // Does not sync, because no task survives a power failure.
 Status Catalog::write_hold(const std::string& name, const Hold& hold) const {
     const std::string temporary = hold_path(new_uuid());
-    DROVER_CHECK(write_file(
-        temporary, dump_json({{"dir", hold.dir}, {"key", hold.key}, {"chain_ids", hold.chain_ids}})));
+    DROVER_CHECK(write_file(temporary, dump_json({{"dir", hold.dir},
+                                                  {"key", hold.key},
+                                                  {"chain_ids", hold.chain_ids},
+                                                  {"image_id", hold.image_id}})));
     if (::rename(temporary.c_str(), hold_path(name).c_str()) != 0)
         return Error::from_errno("rename " + temporary);
     return {};
@@ -91,7 +96,8 @@ Status Catalog::unpin(const std::string& key) const {
 
 Status Catalog::remove_record(const std::string& key) const {
     DROVER_CHECK(unpin(key));
-    return remove_tree(record_path(key));
+    DROVER_CHECK(remove_tree(record_path(key)));
+    return remove_tree(users_path(key));
 }
 
 bool Catalog::is_pinned(const std::string& key, const Record& record) const {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Catalog: the files of an image store. README.md describes the layout and the locking.
 #pragma once
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -13,6 +14,8 @@ namespace drover::drivers::images {
 
 // The identity of the records that `drover image import` writes. Every task may use them.
 inline constexpr char kImportIdentity[] = "import";
+// The name under which the oci driver uses the store. It was the only user up to version 0.2.
+inline constexpr char kOciUser[] = "oci";
 
 // A completed pull.
 struct Record {
@@ -24,6 +27,9 @@ struct Record {
     // Records that were written by version 0.2 lack the next two.
     std::string name;    // fully qualified, with the tag or digest
     std::string digest;  // of the manifest or index that the name referred to, in hexadecimal
+    std::string pulled_by = kOciUser;  // see Retention::user
+
+    std::string image_id() const { return sha256_hex(configuration); }
 };
 
 // Protects layers from collection.
@@ -31,6 +37,7 @@ struct Hold {
     std::string dir;  // see Request::holder_dir
     std::string key;  // of the record
     std::vector<std::string> chain_ids;
+    std::string image_id;  // in hexadecimal; protects the derived files
 };
 
 class Catalog {
@@ -45,6 +52,9 @@ class Catalog {
     std::string hold_path(const std::string& name = "") const { return dir_ + "/holds/" + name; }
     std::string pin_path(const std::string& key = "") const { return dir_ + "/pins/" + key; }
     std::string size_path(const std::string& chain_id = "") const { return dir_ + "/sizes/" + chain_id; }
+    std::string derived_path(const std::string& image_id = "") const { return dir_ + "/derived/" + image_id; }
+    std::string delay_path(const std::string& user = "") const { return dir_ + "/delays/" + user; }
+    std::string users_path(const std::string& key = "") const { return dir_ + "/users/" + key; }
     std::string pull_path(const std::string& key = "") const { return dir_ + "/pulls/" + key; }
     std::string lock_path(const std::string& name = "") const { return dir_ + "/locks/" + name; }
     std::string trash_path(const std::string& name = "") const { return dir_ + "/trash/" + name; }
@@ -63,7 +73,7 @@ class Catalog {
     void end_hold(const std::string& name) const;  // also notes the time as the image's last use
     Status pin(const std::string& key) const;
     Status unpin(const std::string& key) const;
-    Status remove_record(const std::string& key) const;  // and its pin
+    Status remove_record(const std::string& key) const;  // and its pin and users
 
     // Returns whether the collector must keep the image although no task uses it.
     bool is_pinned(const std::string& key, const Record& record) const;

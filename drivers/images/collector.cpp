@@ -4,6 +4,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <set>
 
 #include "base/files.h"
@@ -28,14 +29,14 @@ bool has_ended(const Catalog& catalog, const std::string& name, const Hold& hold
 // One pass of mark and sweep. It only moves directories to the trash, so that it holds the lock briefly.
 class Sweep {
  public:
-    Sweep(const Catalog& catalog, std::optional<int64_t> delay_ns, Collected& result)
-        : catalog_(catalog), delay_ns_(delay_ns), result_(result) {}
+    Sweep(const Catalog& catalog, const Retention& own, bool disk_full, Collected& result)
+        : catalog_(catalog), own_(own), disk_full_(disk_full), result_(result) {}
 
     // Returns whether it deleted an image or a pull because space is low.
     Result<bool> run() {
         DROVER_TRY(const auto lock, catalog_.lock(LOCK_EX));
         DROVER_CHECK(sweep_locks());
-        DROVER_CHECK(sweep_pulls(delay_ns_ == 0 ? 0 : kResumeNs));
+        DROVER_CHECK(sweep_pulls(disk_full_ || retains_nothing(catalog_, own_) ? 0 : kResumeNs));
         DROVER_CHECK(sweep_holds());
         DROVER_CHECK(sweep_records());
         DROVER_TRY(const auto layers, list_dir(catalog_.layer_path()));
@@ -44,6 +45,8 @@ class Sweep {
             ::unlink(catalog_.size_path(layer).c_str());
             DROVER_CHECK(discard(catalog_.layer_path(layer)));
         }
+        for (const std::string& id : list_dir(catalog_.derived_path()).value_or(std::vector<std::string>()))
+            if (!live_images_.contains(id)) DROVER_CHECK(discard(catalog_.derived_path(id)));
         // Interrupted pulls go last, because a large image may need several attempts.
         if (low_space_ && !evicted_) return sweep_pulls(kRestartGraceNs);
         return evicted_;
@@ -86,6 +89,7 @@ class Sweep {
             }
             if (hold->dir.empty()) revisit();
             held_records_.insert(hold->key);
+            live_images_.insert(hold->image_id);
             live_layers_.insert(hold->chain_ids.begin(), hold->chain_ids.end());
         }
         return {};
@@ -99,15 +103,18 @@ class Sweep {
             const auto record = catalog_.read_record(key);
             if (!record && record.error().code() != Code::DataLoss) return record.error();
             const bool pinned = record && catalog_.is_pinned(key, *record);
-            const bool unused = delay_ns_ && !pinned && !held_records_.contains(key);
+            auto delay_ns = record ? record_delay_ns(catalog_, key, *record, own_) : std::nullopt;
+            if (delay_ns && disk_full_) delay_ns = 0;
+            const bool unused = delay_ns && !pinned && !held_records_.contains(key);
             const bool evict = unused && low_space_ && !evicted_ && unused_ns >= kRestartGraceNs;
-            if (!record || evict || (unused && unused_ns >= *delay_ns_)) {
+            if (!record || evict || (unused && unused_ns >= *delay_ns)) {
                 DROVER_CHECK(catalog_.remove_record(key));
                 evicted_ |= evict;
                 if (record) log::info("images", "unused image removed", {{"repository", record->repository}});
                 continue;
             }
-            if (unused) revisit(*delay_ns_ - unused_ns);
+            if (unused) revisit(*delay_ns - unused_ns);
+            live_images_.insert(record->image_id());
             live_layers_.insert(record->parsed.chain_ids.begin(), record->parsed.chain_ids.end());
         }
         return {};
@@ -125,11 +132,12 @@ class Sweep {
     }
 
     const Catalog& catalog_;
-    const std::optional<int64_t> delay_ns_;
+    const Retention& own_;
+    const bool disk_full_;
     Collected& result_;
     const bool low_space_ = catalog_.has_less_than(kLowSpace);
     bool evicted_ = false;
-    std::set<std::string> held_records_, live_layers_;
+    std::set<std::string> held_records_, live_images_, live_layers_;
 };
 
 Status empty_trash(const Catalog& catalog) {
@@ -145,27 +153,49 @@ Status empty_trash(const Catalog& catalog) {
     return {};
 }
 
-}  // namespace
-
-Result<std::set<std::string>> records_in_use(const Catalog& catalog) {
-    std::set<std::string> keys;
+Result<std::vector<Hold>> current_holds(const Catalog& catalog) {
+    std::vector<Hold> holds;
     DROVER_TRY(const auto names, list_dir(catalog.hold_path()));
     for (const std::string& name : names) {
-        const auto hold = catalog.read_hold(name);
+        auto hold = catalog.read_hold(name);
         if (!hold && hold.error().code() != Code::DataLoss) return hold.error();
-        if (hold && !has_ended(catalog, name, *hold)) keys.insert(hold->key);
+        if (hold && !has_ended(catalog, name, *hold)) holds.push_back(std::move(*hold));
     }
-    return keys;
+    return holds;
 }
 
-Result<Collected> collect_garbage(const Catalog& catalog, std::optional<int64_t> delay_ns) {
+Result<Collected> sweep_until_done(const Catalog& catalog, const Retention& own, bool disk_full) {
     Collected result;
     for (;;) {
-        const Result<bool> evicted = Sweep(catalog, delay_ns, result).run();
+        const Result<bool> evicted = Sweep(catalog, own, disk_full, result).run();
         DROVER_CHECK(empty_trash(catalog));  // also after a failure, which a full disk may have caused
         if (!evicted) return evicted.error();
         if (!*evicted) return result;
     }
+}
+
+}  // namespace
+
+Result<std::set<std::string>> records_in_use(const Catalog& catalog) {
+    std::set<std::string> keys;
+    DROVER_TRY(const auto holds, current_holds(catalog));
+    for (const Hold& hold : holds) keys.insert(hold.key);
+    return keys;
+}
+
+Result<bool> is_image_held(const Catalog& catalog, const std::string& image_id) {
+    DROVER_TRY(const auto holds, current_holds(catalog));
+    return std::ranges::count(holds, image_id, &Hold::image_id) > 0;
+}
+
+Result<Collected> collect_garbage(const Catalog& catalog, const Retention& own) {
+    return sweep_until_done(catalog, own, false);
+}
+
+Result<bool> reclaim_space(const Catalog& catalog, const Retention& own) {
+    if (!own.delay_ns) return false;
+    DROVER_TRY(const Collected collected, sweep_until_done(catalog, own, true));
+    return collected.freed_space;
 }
 
 }  // namespace drover::drivers::images

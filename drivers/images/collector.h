@@ -4,7 +4,7 @@
 #include <optional>
 #include <set>
 
-#include "drivers/images/catalog.h"
+#include "drivers/images/retention.h"
 
 namespace drover::drivers::images {
 
@@ -13,11 +13,17 @@ struct Collected {
     std::optional<int64_t> next_ns;  // see Store::collect()
 };
 
-// Deletes the images that have been unused for `delay_ns`, and while space is low also younger ones, least
-// recently used first. Without a delay, deletes only what belongs to no image. Never deletes a pinned image.
-Result<Collected> collect_garbage(const Catalog& catalog, std::optional<int64_t> delay_ns);
+// Deletes the images that have been unused for their record_delay_ns(), and while space is low also younger
+// ones, least recently used first. Never deletes an image that is pinned or has no delay.
+Result<Collected> collect_garbage(const Catalog& catalog, const Retention& own);
+// Does the same for a full disk, as if every delay were 0, unless `own` has none. Returns whether it freed
+// any space.
+Result<bool> reclaim_space(const Catalog& catalog, const Retention& own);
 
-// Returns the keys of the records that are in use. The caller holds the lock.
+// The caller of these holds the lock exclusively.
+// Returns whether a task or a prefetch holds this image.
+Result<bool> is_image_held(const Catalog& catalog, const std::string& image_id);
+// Returns the keys of the records that are in use.
 Result<std::set<std::string>> records_in_use(const Catalog& catalog);
 
 }  // namespace drover::drivers::images

@@ -13,6 +13,7 @@ constexpr uint64_t kDownloadBytesMax = 256ull << 30;  // per image
 constexpr uint64_t kLayerBytesMax = 256ull << 30;     // unpacked
 constexpr size_t kLayerEntriesMax = 4'000'000;
 constexpr size_t kPathDepthMax = 256;
+constexpr size_t kDerivedKindBytesMax = 128;
 constexpr uint64_t kUnpackMemoryBytes = 1u << 30;
 
 constexpr size_t kParallelDownloadsMax = 3;               // per pull

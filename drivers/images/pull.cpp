@@ -104,7 +104,8 @@ class Puller {
 
     // The caller holds the catalog's lock.
     Status hold(const Record& record) const {
-        return catalog_.write_hold("pull-" + pull_.key, {dir_, pull_.key, record.parsed.chain_ids});
+        return catalog_.write_hold("pull-" + pull_.key,
+                                   {dir_, pull_.key, record.parsed.chain_ids, record.image_id()});
     }
 
     Result<Resolved> resolve(const std::vector<Source>& sources, const std::string& known_digest) {
@@ -385,7 +386,8 @@ class Puller {
     const Pull& pull_;
     const std::string dir_ = catalog_.pull_path(pull_.key), blobs_ = dir_ + "/blobs/sha256/";
     const std::string staging_ = staging_name();
-    Record record_{.repository = pull_.repository, .identity = pull_.identities.front()};
+    Record record_{
+        .repository = pull_.repository, .identity = pull_.identities.front(), .pulled_by = pull_.user};
     // A silent connection is replaced in time for the new one to deliver.
     Transfer transfer_{pull_.activity_timeout_ns > 0 ? pull_.activity_timeout_ns / 2 : kMinute};
     Resolved resolved_;

@@ -14,6 +14,7 @@ struct Pull {
     std::string key;  // of the record to write
     Copy source;      // without `auth_json` and `dir`
     std::string repository;
+    std::string user;  // see Retention::user
     // The identities whose images the task may use. The first is its own.
     std::vector<std::string> identities;
     int64_t activity_timeout_ns = 0;

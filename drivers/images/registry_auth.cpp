@@ -96,8 +96,8 @@ Result<Credentials> from_config(const std::string& path, const std::string& regi
 
 }  // namespace
 
-Result<Credentials> find_credentials(const std::string& registry, const DockerTaskConfig& task,
-                                     const DockerPluginConfig& plugin) {
+Result<Credentials> find_credentials(const std::string& registry, const sdk::ImageRequest& task,
+                                     const sdk::ImageSettings& plugin) {
     if (task.auth && !task.auth->username.empty()) {
         return Credentials{.username = task.auth->username,
                            .password = task.auth->password,
@@ -105,12 +105,11 @@ Result<Credentials> find_credentials(const std::string& registry, const DockerTa
                            .server = task.auth->server_address.empty() ? registry : task.auth->server_address,
                            .identity_token = ""};
     }
-    if (!plugin.auth) return Credentials();
-    if (!plugin.auth->config.empty()) {
-        DROVER_TRY(Credentials found, from_config(plugin.auth->config, registry));
+    if (!plugin.auth_config.empty()) {
+        DROVER_TRY(Credentials found, from_config(plugin.auth_config, registry));
         if (!found.empty()) return found;
     }
-    if (!plugin.auth->helper.empty()) return from_helper(plugin.auth->helper, registry);
+    if (!plugin.auth_helper.empty()) return from_helper(plugin.auth_helper, registry);
     return Credentials();
 }
 
@@ -129,11 +128,11 @@ std::string auth_header(const Credentials& credentials) {
 }
 
 FindCredentials with_mirror_credentials(std::string registry, Credentials credentials,
-                                        const DockerPluginConfig& plugin) {
+                                        const sdk::ImageSettings& plugin) {
     return [registry = std::move(registry), credentials = std::move(credentials),
             plugin](const std::string& host) {
         if (host == registry) return credentials;
-        const auto found = find_credentials(host, DockerTaskConfig(), plugin);
+        const auto found = find_credentials(host, sdk::ImageRequest(), plugin);
         // A helper for one cloud's registries fails for every other host.
         if (!found)
             log::warn("images", "no credentials for a mirror, trying without",

@@ -8,8 +8,8 @@
 #include <string>
 
 #include "base/result.h"
-#include "drivers/container/docker_config.h"
 #include "drivers/images/image_ref.h"
+#include "drover/image.h"
 
 namespace drover::drivers {
 
@@ -20,8 +20,8 @@ struct Credentials {
 };
 
 // Empty credentials: none are known, the registry is asked without. Errors name the source that failed.
-Result<Credentials> find_credentials(const std::string& registry, const DockerTaskConfig& task,
-                                     const DockerPluginConfig& plugin);
+Result<Credentials> find_credentials(const std::string& registry, const sdk::ImageRequest& task,
+                                     const sdk::ImageSettings& plugin);
 
 // For X-Registry-Auth; empty for empty credentials.
 std::string auth_header(const Credentials& credentials);
@@ -31,7 +31,7 @@ using FindCredentials = std::function<Credentials(const std::string& registry)>;
 
 // Gives `credentials` to `registry` alone. Other hosts, such as its mirrors, get the plugin's.
 FindCredentials with_mirror_credentials(std::string registry, Credentials credentials,
-                                        const DockerPluginConfig& plugin);
+                                        const sdk::ImageSettings& plugin);
 
 // Returns a containers-auth.json(5) file with these credentials by repository, or "" if it would be empty.
 std::string auth_file(const std::map<std::string, Credentials>& logins);

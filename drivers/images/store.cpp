@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "base/disk_usage.h"
 #include "base/files.h"
 #include "base/json.h"
 #include "base/log.h"
@@ -29,9 +30,8 @@ std::string hash_fields(std::initializer_list<std::string_view> fields) {
 }
 
 // Returns the identity of the plugin's credentials.
-std::string node_identity(const DockerPluginConfig& plugin) {
-    const DockerPluginAuth node = plugin.auth.value_or(DockerPluginAuth());
-    return hash_fields({node.config, node.helper});
+std::string node_identity(const sdk::ImageSettings& plugin) {
+    return hash_fields({plugin.auth_config, plugin.auth_helper});
 }
 
 std::string record_key(const std::string& identity, const ImageRef& image) {
@@ -41,9 +41,10 @@ std::string record_key(const std::string& identity, const ImageRef& image) {
 // One call of Store::acquire(), or one image of an import.
 class Acquisition {
  public:
-    Acquisition(const std::string& dir, const ImageRef& image, const Request& request,
-                const DockerTaskConfig& task, const DockerPluginConfig& plugin, bool imports = false)
+    Acquisition(const std::string& dir, Retention retention, const ImageRef& image, const Request& request,
+                const sdk::ImageRequest& task, const sdk::ImageSettings& plugin, bool imports = false)
         : catalog_(dir),
+          retention_(std::move(retention)),
           shown_(image.text()),
           image_(fully_qualified(image)),
           request_(request),
@@ -51,7 +52,8 @@ class Acquisition {
           plugin_(plugin),
           imports_(imports) {
         pull_.source = {.registry = image_.registry, .name = image_.text(), .archive_fd = request.archive_fd};
-        pull_.activity_timeout_ns = plugin.pull_activity_timeout.count();
+        pull_.activity_timeout_ns = plugin.pull_activity_timeout_ns;
+        pull_.user = retention_.user;
         if (loads()) {
             // A task's archive can claim any name, so no other task may find its record.
             pull_.identities.push_back(imports ? kImportIdentity : new_uuid());
@@ -98,9 +100,7 @@ class Acquisition {
     Result<Image> pull_with_space() {
         if (!loads()) DROVER_CHECK(resolve_credentials());
         auto image = share_pull();
-        if (is_disk_full(image) && plugin_.collection().image &&
-            collect_garbage(catalog_, 0).value_or(Collected()).freed_space)
-            image = share_pull();
+        if (is_disk_full(image) && reclaim_space(catalog_, retention_).value_or(false)) image = share_pull();
         if (!is_disk_full(image)) return image;
         return Error(Code::ResourceExhausted, "not enough disk space in " + catalog_.dir(), Retry::Yes);
     }
@@ -113,14 +113,16 @@ class Acquisition {
     Result<Image> hold(const std::string& key) const {
         DROVER_TRY(const auto lock, catalog_.lock(LOCK_SH));
         DROVER_TRY(Record record, catalog_.read_record(key));
-        Image image{.id = "sha256:" + sha256_hex(record.configuration),
-                    .config = std::move(record.parsed.container)};
+        Image image{.id = "sha256:" + record.image_id(), .config = std::move(record.parsed.container)};
         for (const std::string& chain_id : record.parsed.chain_ids) {
             image.layers.push_back(catalog_.layer_path(chain_id));
             if (!path_exists(image.layers.back())) return Error::from_errno(image.layers.back());
         }
-        DROVER_CHECK(catalog_.write_hold(sha256_hex(request_.holder),
-                                         {request_.holder_dir, key, record.parsed.chain_ids}));
+        publish_retention(catalog_, retention_);
+        DROVER_CHECK(add_record_user(catalog_, key, record, retention_.user));
+        DROVER_CHECK(
+            catalog_.write_hold(sha256_hex(request_.holder),
+                                {request_.holder_dir, key, record.parsed.chain_ids, record.image_id()}));
         return image;
     }
 
@@ -136,6 +138,7 @@ class Acquisition {
     // Pulls, or waits for the task that already does. Takes over if that task stops or its process dies.
     Result<Image> share_pull() {
         DROVER_CHECK(catalog_.create());
+        publish_retention(catalog_, retention_);
         WorkLock lock(catalog_.lock_path(pull_.key));
         for (bool announced = false;;) {
             DROVER_TRY(const auto state, lock.try_lock());
@@ -188,8 +191,7 @@ class Acquisition {
     Status tick(const std::string& progress) {
         if (request_.cancelled())
             return make_error(Code::Cancelled, "cancelled, because the task is stopping");
-        const int64_t now = mono_now(),
-                      timeout = task_.image_pull_timeout.value_or(plugin_.image_pull_timeout).count();
+        const int64_t now = mono_now(), timeout = task_.pull_timeout_ns.value_or(plugin_.pull_timeout_ns);
         if (now - begun_ >= timeout)
             return make_error(Code::DeadlineExceeded, "not finished within image_pull_timeout ({})",
                               format_duration(timeout))
@@ -202,11 +204,12 @@ class Acquisition {
     }
 
     const Catalog catalog_;
+    const Retention retention_;
     const std::string shown_;  // the name as the job has it
     const ImageRef image_;
     const Request& request_;
-    const DockerTaskConfig& task_;
-    const DockerPluginConfig& plugin_;
+    const sdk::ImageRequest& task_;
+    const sdk::ImageSettings& plugin_;
     const bool imports_;
     Pull pull_;
     const int64_t begun_ = mono_now();
@@ -214,23 +217,23 @@ class Acquisition {
 };
 
 // Pulls an image for an operator, or imports it from the request's archive, and pins it.
-Status add_pinned(const Catalog& catalog, Request request, const std::string& name,
-                  const DockerPluginConfig& plugin) {
+Status add_pinned(const Catalog& catalog, const Retention& retention, Request request,
+                  const std::string& name, const sdk::ImageSettings& plugin) {
     DROVER_TRY(const ImageRef image, parse_image(name));
     const bool imports = request.archive_fd >= 0;
     request.holder = new_uuid();
     request.holder_dir = fmt::format("/proc/{}", ::getpid());  // a crash ends the hold
-    DockerTaskConfig task;
+    sdk::ImageRequest task;
     task.load = imports ? name : "";
     task.force_pull = true;
-    task.image_pull_timeout = std::chrono::nanoseconds(kPinnedPullTimeoutNs);
-    const auto added = Acquisition(catalog.dir(), image, request, task, plugin, imports).run();
+    task.pull_timeout_ns = kPinnedPullTimeoutNs;
+    const auto added = Acquisition(catalog.dir(), retention, image, request, task, plugin, imports).run();
 
     const auto lock = catalog.lock(LOCK_EX);
     if (lock) catalog.end_hold(sha256_hex(request.holder));
     if (!added || !lock) return added ? lock.error() : added.error();
     // A name has at most one pinned image.
-    const std::string pulled_key = record_key(node_identity(plugin), image);
+    const std::string pulled_key = public_record_key(image, plugin);
     if (imports) return catalog.unpin(pulled_key);
     DROVER_CHECK(catalog.pin(pulled_key));
     DROVER_CHECK(catalog.remove_record(record_key(kImportIdentity, image)));
@@ -252,17 +255,44 @@ Result<std::map<std::string, Record>> read_all_records(const Catalog& catalog) {
 bool has_id_prefix(const Record& record, std::string_view prefix) {
     constexpr size_t kIdDigitsMin = 12;
     if (prefix.starts_with("sha256:")) prefix.remove_prefix(7);
-    return prefix.size() >= kIdDigitsMin && sha256_hex(record.configuration).starts_with(prefix);
+    return prefix.size() >= kIdDigitsMin && record.image_id().starts_with(prefix);
 }
 
 }  // namespace
 
-Store::Store(std::string dir) : dir_(std::move(dir)) {}
+std::string store_dir(const std::string& state_dir, const std::string& data_root) {
+    return data_root.empty() ? state_dir + "/.images" : join_path(data_root, "images");
+}
 
-Result<Image> Store::acquire(const Request& request, const DockerTaskConfig& task,
-                             const DockerPluginConfig& plugin) {
+Status check_data_root(const std::string& state_dir, const std::string& data_root) {
+    if (data_root.empty()) return {};
+    const auto unusable = [&](std::string_view problem) {
+        return make_error(Code::FailedPrecondition, "data_root {} {}; check that its disk is mounted",
+                          data_root, problem)
+            .with_retry(Retry::Yes);
+    };
+    struct stat own {};
+    struct stat state {};
+    if (::stat(data_root.c_str(), &own) != 0 || !S_ISDIR(own.st_mode)) return unusable("is not a directory");
+    if (::stat(state_dir.c_str(), &state) == 0 && state.st_dev == own.st_dev)
+        return unusable("is on the same file system as the agent's state");
+    return {};
+}
+
+std::string public_record_key(const ImageRef& image, const sdk::ImageSettings& plugin) {
+    return record_key(node_identity(plugin), image);
+}
+
+Store::Store(std::string dir, std::string user) : dir_(std::move(dir)), user_(std::move(user)) {}
+
+Retention Store::retention(const sdk::ImageSettings& plugin) const {
+    return {user_, plugin.collect_unused ? std::optional(plugin.collection_delay_ns) : std::nullopt};
+}
+
+Result<Image> Store::acquire(const Request& request, const sdk::ImageRequest& task,
+                             const sdk::ImageSettings& plugin) {
     DROVER_TRY(const ImageRef image, parse_image(task.image));
-    return Acquisition(dir_, image, request, task, plugin).run();
+    return Acquisition(dir_, retention(plugin), image, request, task, plugin).run();
 }
 
 void Store::release(const std::string& holder) {
@@ -270,28 +300,33 @@ void Store::release(const std::string& holder) {
     if (const auto lock = catalog.lock(LOCK_SH)) catalog.end_hold(sha256_hex(holder));
 }
 
-Status Store::pull_and_pin(Request request, const std::string& image, const DockerPluginConfig& plugin) {
-    return add_pinned(Catalog(dir_), std::move(request), image, plugin);
+Result<std::string> Store::derived_file(const Derivation& wanted, const sdk::ImageSettings& plugin) {
+    return derive_file(Catalog(dir_), retention(plugin), wanted);
+}
+
+Status Store::pull_and_pin(Request request, const std::string& image, const sdk::ImageSettings& plugin) {
+    return add_pinned(Catalog(dir_), retention(plugin), std::move(request), image, plugin);
 }
 
 Status Store::import_archive(Request request, const ReadArchive& read, const std::string& name,
-                             const DockerPluginConfig& plugin) {
+                             const sdk::ImageSettings& plugin) {
     DROVER_CHECK(find_skopeo());  // before the upload
     const Catalog catalog(dir_);
     DROVER_CHECK(catalog.create());
     const auto reserve_space = [&]() -> Status {
         if (!catalog.has_less_than(kReservedSpace)) return {};
-        if (plugin.collection().image) DROVER_CHECK(collect_garbage(catalog, 0));
+        DROVER_CHECK(reclaim_space(catalog, retention(plugin)));
         if (!catalog.has_less_than(kReservedSpace)) return {};
         return Error(Code::ResourceExhausted, "not enough disk space in " + dir_);
     };
     DROVER_TRY(const auto received, receive_archive(dir_, read, name, reserve_space));
     request.archive_fd = received.file.get();
-    for (const std::string& image : received.names) DROVER_CHECK(add_pinned(catalog, request, image, plugin));
+    for (const std::string& image : received.names)
+        DROVER_CHECK(add_pinned(catalog, retention(plugin), request, image, plugin));
     return {};
 }
 
-Result<std::vector<StoredImage>> Store::list(const DockerPluginConfig& plugin) const {
+Result<std::vector<StoredImage>> Store::list(const sdk::ImageSettings& plugin) const {
     const Catalog catalog(dir_);
     std::vector<StoredImage> images;
     if (!path_exists(catalog.trash_path())) return images;
@@ -304,10 +339,11 @@ Result<std::vector<StoredImage>> Store::list(const DockerPluginConfig& plugin) c
         if (::stat(catalog.record_path(key).c_str(), &info) != 0) continue;  // collected meanwhile
         StoredImage& image = images.emplace_back();
         image.name = record.name.empty() ? record.repository : record.name;
-        image.id = "sha256:" + sha256_hex(record.configuration);
+        image.id = "sha256:" + record.image_id();
         image.imported = record.identity == kImportIdentity;
         if (!record.digest.empty() && !image.imported) image.digest = "sha256:" + record.digest;
         for (const std::string& layer : record.parsed.chain_ids) image.bytes += catalog.layer_bytes(layer);
+        image.bytes += tree_disk_bytes(catalog.derived_path(record.image_id()));
         image.in_use = in_use.contains(key);
         image.last_used_unix_ns = image.in_use ? unix_now() : info.st_mtim.tv_sec * kSecond;
         image.pinned = catalog.is_pinned(key, record);
@@ -322,6 +358,8 @@ StoreUsage Store::usage() const {
     StoreUsage usage{.images = list_dir(catalog.record_path()).value_or(none).size()};
     for (const std::string& layer : list_dir(catalog.layer_path()).value_or(none))
         usage.bytes += catalog.layer_bytes(layer);
+    for (const std::string& id : list_dir(catalog.derived_path()).value_or(none))
+        usage.bytes += tree_disk_bytes(catalog.derived_path(id));
     return usage;
 }
 
@@ -348,12 +386,15 @@ Status Store::remove(const std::string& name_or_id) {
     return fsync_dir(catalog.record_path());
 }
 
-std::optional<int64_t> Store::collect(const DockerPluginConfig& plugin) {
+bool Store::has_been_used() const {
+    return path_exists(Catalog(dir_).delay_path(user_));
+}
+
+std::optional<int64_t> Store::collect(const sdk::ImageSettings& plugin) {
     const Catalog catalog(dir_);
     if (!path_exists(catalog.trash_path())) return std::nullopt;  // the last directory that create() makes
-    const DockerGc gc = plugin.collection();
-    const auto result =
-        collect_garbage(catalog, gc.image ? std::optional(gc.image_delay.count()) : std::nullopt);
+    publish_retention(catalog, retention(plugin));
+    const auto result = collect_garbage(catalog, retention(plugin));
     if (result) return result->next_ns;
     log::warn("images", "cannot collect unused images", {{"error", result.error().message()}});
     return kCollectIntervalNs;

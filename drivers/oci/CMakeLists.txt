@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup net plugin-sdk
-  SUBS drivers_container drivers_images
+  SUBS drivers_cdi drivers_container drivers_images
   SRCS
     container_request.cpp
     image_mounts.cpp

@@ -2,7 +2,6 @@
 #include "drivers/oci/container_request.h"
 
 #include "base/strings.h"
-#include "cdi/registry.h"
 #include "drivers/common/limits.h"
 #include "drivers/container/container_devices.h"
 #include "drivers/oci/oci_config.h"
@@ -41,24 +40,6 @@ Result<ContainerRequest> container_request(const sdk::TaskConfig& task, const Do
     DROVER_CHECK(request_gpus_through_cdi(facts, request));
     DROVER_TRY(request.spec, container_spec(request.task, request.config, plugin, facts));
     return request;
-}
-
-Result<cdi::Edits> device_edits(const ContainerRequest& request) {
-    const sdk::TaskConfig& task = request.task;
-    auto edits = cdi::load_edits(task.cdi_devices);
-    if (!task.device_env.contains("NVIDIA_VISIBLE_DEVICES")) return edits;
-    constexpr char kFix[] = "run `nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml` on the node";
-    if (!edits) return make_error(edits.error().code(), "{}; {}", edits.error().message(), kFix);
-    // After the kernel has renumbered the GPUs, an old file names another task's GPU.
-    const auto is_gpu = [](const auto& node) { return matches_any({"/dev/nvidia[0-9]*"}, node.host_path); };
-    if (std::ranges::none_of(task.devices, is_gpu)) return edits;
-    for (const cdi::DeviceNode& node : edits->nodes)
-        if (is_gpu(node) &&
-            std::ranges::count(task.devices, node.host_path, &sdk::DeviceNode::host_path) == 0)
-            return make_error(Code::FailedPrecondition,
-                              "the CDI specification names {}, which is not the task's GPU; {}",
-                              node.host_path, kFix);
-    return edits;
 }
 
 cgroup::Limits container_limits(const ContainerRequest& request) {

@@ -28,7 +28,6 @@ struct ContainerRequest {
 Result<ContainerRequest> container_request(const sdk::TaskConfig& task, const DockerPluginConfig& plugin,
                                            int64_t cores, PinnedFiles* pins = nullptr);
 cgroup::Limits container_limits(const ContainerRequest& request);
-Result<cdi::Edits> device_edits(const ContainerRequest& request);
 std::string node_hostname();
 // Returns the path of the program for `init = true`.
 std::optional<std::string> find_init_program();

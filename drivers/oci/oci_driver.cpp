@@ -195,7 +195,8 @@ void OciDriver::run_collector() {
             remove_dangling_tasks(plugin.dangling());
             last_sweep = mono_now();
         }
-        const std::chrono::nanoseconds pause(std::min(period, store().collect(plugin).value_or(period)));
+        const std::chrono::nanoseconds pause(
+            std::min(period, store().collect(to_image_settings(plugin)).value_or(period)));
         remove_orphaned_layers();
         const images::StoreUsage usage = store().usage();
         lock.lock();

@@ -9,6 +9,7 @@
 
 #include "drivers/bundle/bundle.h"
 #include "drivers/common/process_driver.h"
+#include "drivers/container/image_config.h"
 #include "drivers/images/store.h"
 #include "drivers/oci/oci_config.h"
 
@@ -72,6 +73,7 @@ class OciDriver : public ProcessDriver {
     std::string runtime_version(const std::string& path);  // of runc; runs it only after it has changed
     std::string images_dir() const;
     images::Store store() const { return images::Store(images_dir()); }
+    sdk::ImageSettings image_settings() const { return to_image_settings(config().docker); }
     std::string bundles_dir() const { return state_dir() + "/.oci"; }
     std::string bundle_dir(const std::string& task_id) const {
         return bundles_dir() + "/" + sdk::task_dir_name(task_id);

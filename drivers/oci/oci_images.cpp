@@ -51,25 +51,11 @@ Error unknown_image_command(const std::vector<std::string>& command) {
 }  // namespace
 
 std::string OciDriver::images_dir() const {
-    const std::string root = config().data_root;
-    return root.empty() ? state_dir() + "/.images" : join_path(root, "images");
+    return images::store_dir(state_dir(), config().data_root);
 }
 
-// Keeps images off the agent's disk while their own is not mounted.
 Status OciDriver::check_data_root() const {
-    const std::string root = config().data_root;
-    if (root.empty()) return {};
-    const auto unusable = [&](std::string_view problem) {
-        return make_error(Code::FailedPrecondition, "data_root {} {}; check that its disk is mounted", root,
-                          problem)
-            .with_retry(Retry::Yes);
-    };
-    struct stat own {};
-    struct stat state {};
-    if (::stat(root.c_str(), &own) != 0 || !S_ISDIR(own.st_mode)) return unusable("is not a directory");
-    if (::stat(state_dir().c_str(), &state) == 0 && state.st_dev == own.st_dev)
-        return unusable("is on the same file system as the agent's state");
-    return {};
+    return images::check_data_root(state_dir(), config().data_root);
 }
 
 Result<std::string> OciDriver::make_layer_dir(const sdk::TaskConfig& task) const {
@@ -133,7 +119,7 @@ Result<std::string> OciDriver::image_command(const std::vector<std::string>& com
     }
     DROVER_CHECK(check_data_root());
     if (command[0] == "list") {
-        DROVER_TRY(auto stored, store().list(config().docker));
+        DROVER_TRY(auto stored, store().list(image_settings()));
         return images_json(std::move(stored), command.back() == "private");
     }
     if (command[0] != "remove" || command.size() != 2) return unknown_image_command(command);
@@ -151,10 +137,10 @@ Status OciDriver::streamed_image_command(const std::vector<std::string>& command
     };
     request.cancelled = [&] { return !stream.write_stdout(""); };
     request.count_pull = [this](bool succeeded) { count_pull(succeeded); };
-    if (command[0] == "pull") return store().pull_and_pin(request, command[1], config().docker);
+    if (command[0] == "pull") return store().pull_and_pin(request, command[1], image_settings());
     if (command[0] != "import") return unknown_image_command(command);
     const images::ReadArchive read = [&] { return read_archive_piece(stream); };
-    return store().import_archive(request, read, command[1], config().docker);
+    return store().import_archive(request, read, command[1], image_settings());
 }
 
 }  // namespace drover::drivers::oci

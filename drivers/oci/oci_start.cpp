@@ -6,6 +6,7 @@
 #include "drivers/bundle/bundle_files.h"
 #include "drivers/bundle/cdi_edits.h"
 #include "drivers/bundle/runtime.h"
+#include "drivers/cdi/task_edits.h"
 #include "drivers/common/command_path.h"
 #include "drivers/oci/container_request.h"
 #include "drivers/oci/oci_driver.h"
@@ -104,7 +105,7 @@ Status OciDriver::prefetch_task(const sdk::TaskConfig& task) {
     DROVER_TRY(const auto wanted, decode_task_config(task.msgpack_driver_config));
     if (!wanted.load.empty()) return {};  // the archive arrives with the new allocation
     DROVER_CHECK(check_data_root());
-    const auto image = store().acquire(image_request(task), wanted, config().docker);
+    const auto image = store().acquire(image_request(task), to_image_request(wanted), image_settings());
     request_collection();
     return image ? Status() : Status(image.error());
 }
@@ -119,7 +120,7 @@ Result<images::Image> OciDriver::acquire_image(const sdk::TaskConfig& task, cons
         DROVER_TRY(archive, file.open(O_RDONLY).context("load"));
         request.archive_fd = archive.get();
     }
-    return store().acquire(request, wanted, config().docker);
+    return store().acquire(request, to_image_request(wanted), image_settings());
 }
 
 Result<sdk::StartedTask> OciDriver::start_task(const sdk::TaskConfig& task) {
@@ -179,7 +180,7 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     bundle.cgroup = container_cgroup(group);
     bundle.visible_limits = container_cgroup_limits(limits);
     DROVER_CHECK(set_isolation(request, bundle));
-    DROVER_TRY(const auto edits, device_edits(request));
+    DROVER_TRY(const auto edits, task_cdi_edits(request.task));
     DROVER_CHECK(check_data_root());
 
     Record record;

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "drover/config.h"
@@ -26,6 +27,7 @@ struct ImageRequest {
     bool auth_soft_fail = false;
     bool force_pull = false;
     std::string load;  // an archive in the task's local/ directory, to use instead of a registry
+    std::optional<int64_t> pull_timeout_ns;  // overrides ImageSettings::pull_timeout_ns
 };
 
 // The part of a plugin's config that applies to all images. The keys are those of the oci driver.
@@ -36,7 +38,21 @@ struct ImageSettings {
     bool collect_unused = true;
     int64_t collection_delay_ns = 180'000'000'000;
     int64_t pull_timeout_ns = 300'000'000'000;
+    int64_t pull_activity_timeout_ns = 120'000'000'000;
 };
+
+// Adds the keys image, auth, auth_soft_fail, force_pull, load and image_pull_timeout to a task's schema. A
+// key that `own` already has is left as it is.
+HclSpec with_image_request(HclSpec own);
+// Reads those keys from TaskConfig::msgpack_driver_config, and ignores all others.
+Result<ImageRequest> decode_image_request(std::string_view msgpack);
+// Returns the names of those keys, for Capabilities::prefetch_keys.
+std::vector<std::string> image_request_keys();
+
+// Adds the keys auth, gc, data_root, image_pull_timeout and pull_activity_timeout to a plugin's schema.
+HclSpec with_image_settings(HclSpec own);
+// Reads those keys from the argument of Driver::set_config(), and ignores all others.
+Result<ImageSettings> decode_image_settings(std::string_view msgpack);
 
 // An unpacked image. Everything but `id` and `layers` comes from the image, and is untrusted.
 struct ContainerImage {
@@ -57,9 +73,16 @@ class ImageStore {
     ImageStore(std::string state_dir, ImageSettings settings, std::function<void(TaskEvent)> emit_event);
     ~ImageStore();
 
+    // Returns the reason why no image can be stored, such as a `data_root` whose disk is not mounted.
+    Status check() const;
+    // Starts to collect unused images in the background, as acquire() and release() do. Call it from
+    // fingerprint(), for the images that an earlier process left.
+    void collect();
+
     // Returns the task's image, after pulling it if necessary; current_call() cancels the pull. The image is
     // held, across restarts, until release() or until the existing directory `holder_dir` is deleted. For a
-    // prefetch, pass no directory: the hold then lasts ten minutes. Transient errors have Retry::Yes.
+    // prefetch, pass no directory: the hold then lasts 15 minutes, and `load` is refused. Transient errors
+    // have Retry::Yes. A hold may remain after an error.
     Result<ContainerImage> acquire(const TaskConfig& task, const ImageRequest& request,
                                    const std::string& holder_dir);
     // Ends the task's hold, if it has one. Unused images are collected in the background.

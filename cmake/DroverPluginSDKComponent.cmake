@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: Apache-2.0
+# drover_import_component(NAME LIBRARY>PACKAGE...): defines Drover::NAME from the installed archive and these system
+# libraries, or else sets DroverPluginSDK_NOT_FOUND_MESSAGE to name the missing packages. Needs Drover::PluginSDK.
+function(drover_import_component name)
+  set(libraries "")
+  set(missing "")
+  foreach(need ${ARGN})
+    string(REPLACE ">" ";" need ${need})
+    list(POP_FRONT need library package)
+    find_library(drover_library_${library} ${library})
+    mark_as_advanced(drover_library_${library})
+    list(APPEND libraries ${drover_library_${library}})
+    if(NOT drover_library_${library})
+      string(APPEND missing " ${package}")
+    endif()
+  endforeach()
+  if(missing)
+    set(DroverPluginSDK_NOT_FOUND_MESSAGE "packages are missing here: apt-get install${missing}" PARENT_SCOPE)
+  endif()
+  if(missing OR TARGET Drover::${name})
+    return()
+  endif()
+  string(TOLOWER ${name} lower)
+  get_filename_component(archive ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/../../libdrover_plugin_sdk_${lower}.a ABSOLUTE)
+  add_library(Drover::${name} STATIC IMPORTED GLOBAL)
+  set_target_properties(Drover::${name} PROPERTIES
+    IMPORTED_LOCATION ${archive} INTERFACE_LINK_LIBRARIES "Drover::PluginSDK;${libraries}")
+endfunction()
