@@ -76,7 +76,7 @@ TEST_F(SharedStore, AHoldOutlivesThePluginUntilItIsReleased) {
     store_.emplace(dir_, kCollectAtOnce, nullptr);
     oci_.collect(kCollectAtOnce);
     EXPECT_TRUE(path_exists(image.layers.at(0)) && path_exists(disk));
-    EXPECT_EQ(oci_.remove("app:1").error().code(), Code::FailedPrecondition);
+    EXPECT_EQ(oci_.remove(image.id).error().code(), Code::FailedPrecondition);
 
     store_->release(task_.id);
     EXPECT_TRUE(
@@ -89,7 +89,7 @@ TEST_F(SharedStore, AHoldEndsWithItsDirectory) {
     ASSERT_TRUE(remove_tree(holder_));
     EXPECT_EQ(store_->derived_file(image, "disk", write_megabyte).error().code(), Code::FailedPrecondition);
     EXPECT_EQ(store_->acquire(task_, {.image = "app:1"}, holder_).error().code(), Code::InvalidArgument);
-    EXPECT_TRUE(oci_.remove("app:1"));
+    EXPECT_TRUE(oci_.remove(image.id));
 }
 
 TEST_F(SharedStore, AHoldKeepsDerivedFilesAfterTheTagHasMoved) {
