@@ -17,6 +17,9 @@ drover_host_test(cgroup_plugin_check host-long unified_cgroup_test.py ARGS Unifi
 drover_host_test(firewall host-long firewall_test.py TIMEOUT 3600)
 drover_host_test(pressure host-long pressure_test.py)
 
+drover_python_test(NAME microvm_firecracker LABEL long SCRIPT nested_kvm.py TIMEOUT 3600 PROCESSORS 4
+  ENV DROVER_MICROVM_BACKEND=firecracker ARGS --program firecracker --program jailer tests/e2e/microvm_test.py)
+
 # Runs a test program of another folder in the machine. The arguments are those of in_machine.py.
 function(drover_test_in_machine name)
   drover_host_test(${name} host-long in_machine.py TIMEOUT 3600 ARGS ${ARGN})
