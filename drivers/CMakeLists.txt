@@ -44,6 +44,7 @@ add_subdirectory(docker)
 add_subdirectory(oci)
 add_subdirectory(java)
 add_subdirectory(qemu)
+add_subdirectory(microvm)
 
 drover_test(NAME drivers LIBS drover_drivers_bundle
   SRCS
