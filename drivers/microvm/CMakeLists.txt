@@ -23,3 +23,9 @@ drover_room(NAME drivers_microvm ROOM drivers LIBS Drover::PluginSDK Drover::Ima
 )
 microvm_embed_init(drover_drivers_microvm)
 drover_plugin(NAME drover-driver-microvm ROOM drivers SRCS main.cpp LIBS drover_drivers_microvm)
+drover_test(NAME microvm_driver SRCS microvm_test.cpp LIBS drover_drivers_microvm)
+drover_fuzz(NAME microvm_guest_output LIBS Drover::PluginSDK
+  SRCS
+    guest_output.cpp
+    guest_output_fuzz.cpp
+)

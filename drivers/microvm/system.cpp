@@ -25,7 +25,8 @@ Result<PathParts> open_parent(const std::string& path) {
     return PathParts{std::move(parent), path.substr(name)};
 }
 
-Status with_address(int socket, const std::string& dir, const std::string& name, decltype(::bind)* call) {
+Status with_address(int socket, const std::string& dir, const std::string& name,
+                    int (*call)(int, const sockaddr*, socklen_t)) {
     const UniqueFd parent(::open(dir.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
     if (!parent) return Error::from_errno(dir);
     sockaddr_un address{};

@@ -42,6 +42,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     validate_connect.cpp
     validate_gang.cpp
     validate_group.cpp
+    validate_microvm.cpp
     validate_network.cpp
     validate_task.cpp
     volumes.cpp
@@ -64,6 +65,7 @@ drover_test(NAME model PCH FULL LABEL golden DEPS model
     model_test.cpp
     readable_test.cpp
     run_schedule_test.cpp
+    validate_microvm_test.cpp
 )
 # The same library without protobuf's internals, as other protobuf versions build it (protobuf_version.h).
 add_library(drover_model_reflection STATIC)

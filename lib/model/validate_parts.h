@@ -37,6 +37,7 @@ Findings check_connect(const TaskGroup& group);
 // Those that a service may name: the group's, and of a task's services its own.
 std::set<std::string> port_labels(const TaskGroup& group, const Task* task);
 Findings check_task(const Job& job, const TaskGroup& group, const Task& task);
+Findings check_microvm_task(const TaskGroup& group, const Task& task);
 Findings check_resources(const Resources& resources);
 
 }  // namespace drover::model

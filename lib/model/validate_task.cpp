@@ -338,6 +338,7 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
     if (task.driver() == kOciDriver)
         for (const auto& option : docker_daemon_options(task.config()))
             findings.add("config: {} needs a Docker daemon; remove it, or use driver = \"docker\"", option);
+    if (task.driver() == "microvm") findings.append(check_microvm_task(group, task));
     check_times(job, group, task, findings);
     findings.nest(check_resources(task.resources()));
     check_logs(group, task, findings);

@@ -10,6 +10,11 @@ drover_python_test(NAME driver_network LABEL e2e SCRIPT driver_network_test.py T
 drover_python_test(NAME oci LABEL e2e SCRIPT oci_test.py TIMEOUT 600)
 drover_python_test(NAME docker_network LABEL e2e SCRIPT docker_network_test.py TIMEOUT 900)
 drover_python_test(NAME qemu_network LABEL e2e SCRIPT qemu_network_test.py TIMEOUT 900)
+drover_python_test(NAME microvm LABEL e2e SCRIPT microvm_test.py TIMEOUT 1500)
+drover_python_test(NAME microvm_nomad LABEL e2e SCRIPT microvm_plugin_test.py ARGS UnderNomad TIMEOUT 900)
+drover_python_test(NAME microvm_check LABEL long SCRIPT microvm_plugin_test.py ARGS PluginCheck TIMEOUT 3600)
+drover_python_test(NAME microvm_standalone LABEL compiling PROCESSORS 2 SCRIPT microvm_plugin_test.py ARGS Standalone
+  TIMEOUT 900)
 drover_python_test(NAME services LABEL e2e SCRIPT services_test.py TIMEOUT 600)
 drover_python_test(NAME consul LABEL e2e SCRIPT consul_test.py TIMEOUT 600)
 drover_python_test(NAME mesh LABEL e2e SCRIPT mesh_test.py TIMEOUT 600)

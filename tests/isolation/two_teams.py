@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster from `drover cluster init -isolation baseline` whose one node teams share. No driver is configured."""
+"""A cluster from `drover cluster init -isolation baseline` whose one node teams share. Only microvm is configured."""
 import base64
 import contextlib
 import functools
@@ -16,6 +16,7 @@ from typing import Any, Iterator, Sequence
 
 import dockerd
 import driver_guest
+import microvm
 from drover import ApiError, job, task, wait_for
 from image_builder import busybox_image
 from machine_agent import MachineAgent
@@ -161,6 +162,8 @@ discovery {{
             guest = os.path.dirname(require_prepared("driver-guest/initrd"))
             for name in ("vmlinuz", "initrd", "disk.img"):
                 (self.files / name).symlink_to(f"{guest}/{name}")
+        if "microvm" in drivers:
+            self.client.add_config(microvm.plugin_block(microvm.settings()))
         if "docker" in drivers:
             require(not dockerd.missing(), str(dockerd.missing()))
             daemon: Any = dockerd.Dockerd(bridge="172.17.0.1/16")
@@ -180,9 +183,11 @@ discovery {{
             "java": {"class": "Shell", "class_path": "local", "args": ["/bin/sh", "-c", script]},
             "docker": {"image": dockerd.IMAGE, **shell},
             "oci": {"image": "shell:1", "load": "shell.image", **shell},
+            "microvm": {"image": "shell:1", "load": "shell.image", **shell},
             "qemu": {"kernel": "local/vmlinuz", "initrd": "local/initrd", "append": driver_guest.append(script)},
         }
-        artifacts = {"oci": ["shell.image"], "qemu": ["vmlinuz", "initrd"]}.get(driver, [])
+        artifacts = {"oci": ["shell.image"], "microvm": ["shell.image"],
+                     "qemu": ["vmlinuz", "initrd"]}.get(driver, [])
         return dict(task(driver=driver, Config=defaults[driver] | config, Resources={"CPU": 1000, "MemoryMB": 256},
                          Templates=[*templates, *([java_shell_template()] if driver == "java" else [])],
                          Artifacts=[self.artifact(name) for name in artifacts], Identity={"File": True},

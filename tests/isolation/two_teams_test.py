@@ -14,7 +14,8 @@ from two_teams import DRIVERS, SharedNode, Team, TeamTest, shared_node, template
 
 BLUE_SECRET = "password-of-blue"
 READ_SECRET = '{{ with nomadVar "nomad/jobs@blue" }}{{ .password }}{{ end }}'
-USERS = {"exec": "nobody", "docker": "nobody", "oci": "nobody"}
+USERS = {"exec": "nobody", "docker": "nobody", "oci": "nobody", "microvm": "nobody"}
+GROUPS = {"microvm": {"Networks": [{"Mode": "bridge"}]}}
 
 
 def db_service(address: str) -> list[dict[str, str]]:
@@ -25,7 +26,7 @@ class Baseline(TeamTest):
     """Blue runs a task with a secret. Red runs one task for each driver, which reports what it can reach."""
 
     level = "baseline"
-    drivers: tuple[str, ...] = DRIVERS
+    drivers: tuple[str, ...] = (*DRIVERS, "microvm")
     node: SharedNode
     red: Team
     blue: Team
@@ -36,7 +37,7 @@ class Baseline(TeamTest):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.node = node = cls.enterClassContext(shared_node())
+        cls.node = node = cls.enterClassContext(shared_node(Baseline.drivers))
         flags = [] if cls.level == "baseline" else ["-isolation", cls.level]
         cls.red, cls.blue = Team(node.agent, "red", *flags), Team(node.agent, "blue", *flags)
         host = node.client.machine.path
@@ -68,7 +69,8 @@ for process in /proc/[0-9]*; do echo "PROCESS $(head -c 60 $process/cmdline | tr
 grep CapEff /proc/self/status
 """
         cls.allocs = {driver: cls.red.run(driver, node.script_task(driver, script) | {"User": USERS.get(driver, "")},
-                                          Services=db_service("192.0.2.2")) for driver in cls.drivers}
+                                          Services=db_service("192.0.2.2"), **GROUPS.get(driver, {}))
+                      for driver in cls.drivers}
         cls.output = {driver: cls.red.wait_output(alloc_id) for driver, alloc_id in cls.allocs.items()}
 
     def reported(self, driver: str, key: str) -> list[str]:
@@ -242,7 +244,7 @@ grep CapEff /proc/self/status
 
 class Restricted(Baseline):
     level = "restricted"
-    drivers = ("exec", "java", "oci", "qemu")
+    drivers = ("exec", "java", "oci", "qemu", "microvm")
 
     def test_driver_that_cannot_enforce_the_level_gets_no_task(self) -> None:
         self.assertIn("driver docker cannot enforce isolation level restricted",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A JVM, a virtual machine and a container run under the real agent and write numbered lines; agent and plugins are
+"""A JVM, virtual machines and containers run under the real agent and write numbered lines; agent and plugins are
 killed with -9. The same pids, no restart, no event, every line once and in order. Then agent and plugins are dead while
 tasks of all three end: by themselves, by a signal, out of memory; the next agent tells each end as it was. At last the
 example jobs of java and qemu (docker's is in tests/e2e/docker_test.py), and nothing is left.
@@ -18,6 +18,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import dockerd  # noqa: E402
 import driver_guest  # noqa: E402
 import guest  # noqa: E402
+import microvm  # noqa: E402
 from drover import BUILD, Agent, free_ports, job, process_start, task, wait_for  # noqa: E402
 from image_builder import busybox_image  # noqa: E402
 from image_registry import ImageRegistry  # noqa: E402
@@ -54,10 +55,11 @@ grep -q exit /alloc/data/do && exit 7; exec tail /dev/zero
 BOOT_SECONDS = 120
 NO_RESTART = {"RestartPolicy": {"Attempts": 0, "Mode": "fail", "Interval": 60 * 10**9, "Delay": 10**9},
               "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
-DRIVERS = ("java", "qemu", "docker", "oci")
+DRIVERS = ("java", "qemu", "docker", "oci", "microvm")
 # Job -> its driver and how it will end: exit code, signal, out of memory.
 JOBS = {"java-exit": (7, 0, False), "java-oom": (137, 9, True), "java-kill": (137, 9, False),
         "qemu-exit": (driver_guest.EXIT_CODE, 0, False), "qemu-oom": (137, 9, True), "qemu-kill": (137, 9, False),
+        "microvm-exit": (7, 0, False),
         "oci-exit": (7, 0, False), "oci-oom": (137, 9, True), "oci-kill": (137, 9, False),
         "docker-exit": (7, 0, False), "docker-oom": (137, 9, True), "docker-kill": (137, 9, False)}
 SILENT = ("qemu-kill",)  # a machine that never boots
@@ -87,6 +89,7 @@ plugin "qemu" {{
     image_paths = ["{images}"]
   }}
 }}
+{microvm.plugin_block(microvm.settings())}
 plugin "docker" {{
   config {{
     endpoint = "unix://{cls.daemon.socket}"
@@ -128,7 +131,7 @@ plugin "docker" {{
         copy = task("copy", "raw_exec", "/bin/cp", ["-r", classes, "${NOMAD_ALLOC_DIR}/data/"],
                     Lifecycle={"Hook": "prestart", "Sidecar": False})
         # The guests boot first, before the other tasks compete with them for the CPU.
-        for name in sorted(JOBS, key=lambda name: not name.startswith("qemu")):
+        for name in sorted(JOBS, key=lambda name: not name.startswith(("qemu", "microvm"))):
             driver, memory, more = name.split("-")[0], 128, {}
             if driver == "java":
                 config = {"class": "Main", "class_path": "/alloc/data/classes",
@@ -138,6 +141,9 @@ plugin "docker" {{
                 memory = 16
             elif driver == "oci":
                 config, memory = {"image": cls.image, "command": "/bin/sh", "args": ["-c", CONTAINER]}, 16
+            elif driver == "microvm":
+                config = {"image": cls.image, "args": ["sh", "-c", CONTAINER.replace("50000", "200000")]}
+                more = {"Networks": [{"Mode": "none"}]}
             else:
                 args = driver_guest.ARGS + (["-m", "1500"] if name == "qemu-oom" else [])  # more than it may use
                 config = {"kernel": cls.kernel, "initrd": cls.initrd, "append": driver_guest.append(GUEST),
@@ -185,6 +191,9 @@ plugin "docker" {{
             if name.startswith("oci"):
                 pid = int(next(Path(self.agent.data_dir).glob(f"client/tasks/.oci/{alloc}*/pid")).read_text())
                 found[name] = (pid, process_start(pid))
+            if name.startswith("microvm"):
+                pid, = self.agent.find_processes(rf"{alloc}\S*/drover-microvm-relay ")
+                found[name] = (pid, process_start(pid))
             if name.startswith("docker"):
                 state = self.daemon.api("GET", f"/containers/main-{alloc}/json")["State"]
                 found[name] = (state["Pid"], process_start(state["Pid"]))
@@ -199,7 +208,8 @@ plugin "docker" {{
             wait_for(f"the main task of {name} started", lambda: self.state(name)["State"] != "pending")
             state = self.state(name)
             self.assertEqual((state["State"], state["Restarts"]), ("running", 0))
-            events = [e["Type"] for e in state["Events"] if (name, e["Type"]) != ("oci-exit", "Driver")]  # its pull
+            events = [e["Type"] for e in state["Events"]
+                      if e["Type"] != "Driver" or name != "microvm-exit"]  # its pull
             self.assertEqual(events, ["Received", "Task Setup", "Started"], name)
         self.assertEqual(self.pids(), pids, "task pids changed")
         before = {name: self.count(name) for name in self.allocs if name not in SILENT}
@@ -222,7 +232,7 @@ plugin "docker" {{
         def run(name, *command):
             done = self.agent.cli("alloc", "exec", "-i=false", "-t=false", "-task", "main", self.allocs[name], *command, ok=False)
             return done.returncode, done.stdout, done.stderr
-        for name in ("java-exit", "docker-exit", "oci-exit"):
+        for name in ("java-exit", "docker-exit", "oci-exit", "microvm-exit"):
             self.assertEqual(run(name, "/bin/sh", "-c", "echo out; echo err >&2; exit 7"), (7, "out\n", "err\n"), name)
         code, out, err = run("java-exit", "/nosuch")
         self.assertEqual((code, out), (1, ""))
@@ -292,7 +302,7 @@ plugin "docker" {{
                              [expected], name)
             if name not in SILENT:
                 self.count(name)
-            if name.startswith(("docker", "oci")) and not name.endswith("-kill") or name == "java-exit":
+            if name.startswith(("docker", "oci", "microvm")) and not name.endswith("-kill") or name == "java-exit":
                 self.assertEqual(self.lines(name)[-1], b"last", name)
 
     def test_5_examples(self):
