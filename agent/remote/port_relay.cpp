@@ -133,10 +133,19 @@ std::vector<model::PortMapping> allocated_ports(const model::Allocation& alloc) 
     return all;
 }
 
+bool has_microvm_task(const model::Allocation& alloc) {
+    for (const auto& group : alloc.job().task_groups())
+        for (const auto& task : group.tasks())
+            if (group.name() == alloc.task_group() && task.driver() == "microvm") return true;
+    return false;
+}
+
 }  // namespace
 
 Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::string& netns,
                                     const std::string& port) {
+    // A guest has a loopback interface of its own, so only its published ports can be reached.
+    if (!netns.empty() && has_microvm_task(alloc)) return find_port_target(alloc, "", port);
     const auto inside = [&](int64_t at) {
         return PortTarget{netns, {"127.0.0.1", "::1"}, static_cast<uint16_t>(at)};
     };
