@@ -81,7 +81,16 @@ class Standalone(PluginTest):
 
 
 class UnderNomad(PluginTest):
+    @staticmethod
+    def remove_shared_cgroups() -> None:
+        """Removes the parents of the SDK's tasks, which Nomad does not know. This fails if a task is left in one."""
+        for pattern in ("drover/shims", "*/drover/shims", "drover", "*/drover"):
+            for group in Path("/sys/fs/cgroup").glob(pattern):
+                if group.exists():  # some controllers are links to others
+                    group.rmdir()
+
     def test_runs_a_task(self) -> None:
+        self.addCleanup(self.remove_shared_cgroups)
         rootfs = microvm.write_rootfs(self.dir / "root.img")
         (self.dir / "plugins").mkdir()
         shutil.copy(PLUGIN, self.dir / "plugins")

@@ -6,6 +6,7 @@ With DROVER_MICROVM_BACKEND=firecracker, the same cases run on Firecracker, whic
 import json
 import os
 import signal
+import subprocess
 import tempfile
 import threading
 import unittest
@@ -15,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import microvm
-from drover import Agent, job, task, wait_for
+from drover import DROVER, Agent, free_ports, job, task, wait_for
 from exec_test import Terminal
 from image_builder import nginx_image
 from image_registry import ImageRegistry
@@ -270,6 +271,16 @@ class Nginx(MicrovmTest):
             if alloc["DesiredStatus"] == "run":
                 wait_for("the access log", lambda: "while-down" in self.logs(alloc))
                 self.assertEqual(alloc["TaskStates"]["t"]["Restarts"], 0, json.dumps(alloc))
+
+    def test_z_port_forward_reaches_the_guest(self) -> None:
+        local = free_ports(1)[0]
+        alloc = next(alloc for alloc in self.agent.allocs("web") if alloc["DesiredStatus"] == "run")
+        with subprocess.Popen([DROVER, "alloc", "port-forward", alloc["ID"], f"{local}:http"],
+                              env=self.agent.env | {"NOMAD_ADDR": self.agent.address}) as forward:
+            try:
+                self.assertEqual(wait_for("a forwarded port", lambda: self.fetch(f"http://127.0.0.1:{local}/")), "two")
+            finally:
+                forward.terminate()
 
 
 class Fingerprint(unittest.TestCase):
