@@ -122,11 +122,14 @@ class Running(MicrovmTest):
         super().setUpClass()
         cls.set_secret("first-secret")
         secret = '{{ with nomadVar "nomad/jobs" }}{{ .key }}{{ end }}'
-        cls.name = cls.submit(COUNTER, "service", "bridge", {"work_dir": "/srv"}, User="redis",
-                              Env={"WORDS": "a 'b' $c"}, Templates=[
+        templates = [
             {"EmbeddedTmpl": secret, "DestPath": "secrets/key", "ChangeMode": "signal", "ChangeSignal": "SIGHUP",
              "Splay": 1},
-            {"EmbeddedTmpl": f"KEY={secret}", "DestPath": "secrets/env", "Envvars": True, "ChangeMode": "noop"}])
+            {"EmbeddedTmpl": f"KEY={secret}", "DestPath": "secrets/env", "Envvars": True, "ChangeMode": "noop"}]
+        check = {"Name": "who", "Type": "script", "Command": "whoami", "Interval": 3 * 10**9, "Timeout": 60 * 10**9}
+        cls.name = cls.submit(COUNTER, "service", "bridge", {"work_dir": "/srv"}, User="redis",
+                              Env={"WORDS": "a 'b' $c"}, Templates=templates,
+                              Services=[{"Name": "counter", "Provider": "nomad", "Checks": [check]}])
         cls.alloc, = cls.agent.wait_running(cls.name, 1, SLOW)
         wait_for("the task's output", lambda: cls.logs(cls.alloc) or cls.logs(cls.alloc, "stderr"), SLOW, 0.2)
         assert cls.logs(cls.alloc), cls.logs(cls.alloc, "stderr")
@@ -147,6 +150,11 @@ class Running(MicrovmTest):
         self.assertEqual(self.shell("cat", stdin=text).stdout, text)
         missing = self.agent.cli("alloc", "exec", "-t=false", self.alloc["ID"], "absent", stdin="", ok=False)
         self.assertIn('"absent": No such file', missing.stderr)
+
+    def test_script_check(self) -> None:
+        wait_for("a passing check", lambda: [
+            check for check in self.agent.get(f"/v1/client/allocation/{self.alloc['ID']}/checks").values()
+            if check["Status"] == "success" and "redis" in check["Output"]], SLOW, 0.2)
 
     def test_terminal(self) -> None:
         terminal = Terminal(self.agent, "alloc", "exec", self.alloc["ID"], "sh", size=(31, 101))
@@ -221,6 +229,18 @@ class Exits(MicrovmTest):
         self.assertEqual(event["ExitCode"], 127)
         self.assertIn("/absent", event["DisplayMessage"])
         self.assertIn("image_paths", self.ended(outside)[1]["DisplayMessage"])
+
+    def test_guest_sends_only_from_its_address_and_returns_the_interface(self) -> None:
+        gateway = "172.26.64.1"
+        script = f"""ping -c1 -w60 {gateway} >/dev/null && echo own address
+ip address add 172.26.64.200/20 dev eth0; ping -c1 -w2 -I 172.26.64.200 {gateway} >/dev/null || echo no other"""
+        vm = task(driver="microvm", Config={"rootfs": self.rootfs, "command": "sh", "args": ["-c", script]},
+                  Resources={"CPU": 100, "MemoryMB": 128})
+        after = task("after", command="/bin/busybox", args=("ping", "-c1", "-w60", gateway),
+                     Lifecycle={"Hook": "poststop"})
+        self.agent.run_job(job("net", [vm, after], "batch", Networks=[{"Mode": "bridge"}], **ONCE))
+        alloc, _ = self.ended("net")
+        self.assertEqual((alloc["ClientStatus"], self.logs(alloc)), ("complete", "own address\nno other\n"))
 
 
 class Nginx(MicrovmTest):
