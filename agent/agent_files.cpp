@@ -35,7 +35,8 @@ void collect_strings(const model::MapValue& block, std::string_view key, std::ve
 std::vector<std::string> with_data_root(std::vector<std::string> paths,
                                         const agentconfig::AgentConfig& config) {
     for (const auto& plugin : config.plugin())
-        if (plugin.name().ends_with("oci")) collect_strings(plugin.config(), "data_root", paths);
+        if (plugin.name().ends_with("oci") || plugin.name().ends_with("microvm"))
+            collect_strings(plugin.config(), "data_root", paths);
     return paths;
 }
 
@@ -56,7 +57,8 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
     for (const auto& sink : config.audit().sink()) paths.push_back(sink.path());
     for (const auto& keyring : config.keyring()) collect_strings(keyring.settings(), "tls_client_key", paths);
     for (const auto& plugin : config.plugin())  // auth.config holds registry credentials
-        if (plugin.name().ends_with("docker") || plugin.name().ends_with("oci"))
+        if (plugin.name().ends_with("docker") || plugin.name().ends_with("oci") ||
+            plugin.name().ends_with("microvm"))
             collect_strings(plugin.config(), "config", paths);
 
     std::erase_if(paths, [](const std::string& path) { return path.empty() || is_system_directory(path); });

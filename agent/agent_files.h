@@ -10,7 +10,7 @@
 
 namespace drover::agent {
 
-// Returns `paths` and the oci plugin's `data_root`, if that is set.
+// Returns `paths` and the `data_root` of the oci and microvm plugins, if set.
 std::vector<std::string> with_data_root(std::vector<std::string> paths,
                                         const agentconfig::AgentConfig& config);
 

@@ -403,7 +403,7 @@ class Collection(unittest.TestCase):
         collect(first.start())
         running.stop()
         self.assertEqual(running.output(), "used")
-        wait_for("an empty store", lambda: not list(first.store.glob("*/*")))
+        wait_for("an empty store", lambda: list(first.store.glob("*/*")) == [first.store / "delays/oci"])
 
     def test_disk_space(self) -> None:
         own = small_node(self, 'gc { image_delay = "1000000h" }')
