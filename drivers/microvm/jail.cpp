@@ -17,7 +17,7 @@ namespace {
 // A PID has at most 22 bits, so these IDs end where those of the oci driver's user namespaces begin.
 constexpr uint32_t kFirstUserId = 0x6fc0'0000;
 
-Error enter_jail(const Jail& jail, int console) {
+Error enter_jail(const Jail& jail, int console, bool in_host_network) {
     sigset_t none;
     sigemptyset(&none);
     ::sigprocmask(SIG_SETMASK, &none, nullptr);
@@ -25,7 +25,7 @@ Error enter_jail(const Jail& jail, int console) {
     const UniqueFd null(::open("/dev/null", O_RDONLY | O_CLOEXEC));
     if (::dup2(null.get(), 0) < 0 || ::dup2(console, 1) < 0 || ::dup2(console, 2) < 0)
         return Error::from_errno("redirect the console");
-    if (::unshare(CLONE_NEWNS | CLONE_NEWIPC | CLONE_NEWUTS | (jail.tap.empty() ? CLONE_NEWNET : 0)) != 0 ||
+    if (::unshare(CLONE_NEWNS | CLONE_NEWIPC | CLONE_NEWUTS | (in_host_network ? CLONE_NEWNET : 0)) != 0 ||
         ::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0)
         return Error::from_errno("create namespaces");
     // The task's memory limit bounds what the hypervisor can write here.
@@ -100,7 +100,7 @@ Status Hypervisor::start(const Launch& launch, const std::string& mac) {
     pid_ = fork_into_pid_namespace();
     if (pid_ < 0) return Error::from_errno("start the hypervisor in a PID namespace");
     if (pid_ == 0) {
-        static_cast<void>(write_fully(report[1], enter_jail(jail, output[1]).message()));
+        static_cast<void>(write_fully(report[1], enter_jail(jail, output[1], launch.tap.empty()).message()));
         ::_exit(1);
     }
     ::close(output[1]);

@@ -139,8 +139,8 @@ grep CapEff /proc/self/status
 
     def test_template_cannot_read_another_namespace(self) -> None:
         red = self.red
-        allocs = [red.run(f"variable-{driver}", self.node.script_task(driver, "", template("local/copy", READ_SECRET)))
-                  for driver in self.drivers]
+        allocs = [red.run(f"variable-{driver}", self.node.script_task(driver, "", template("local/copy", READ_SECRET)),
+                          **GROUPS.get(driver, {})) for driver in self.drivers]
         for alloc_id in allocs:
             wait_for("an event about the variable", lambda: "nomad/jobs" in red.events(alloc_id), every=0.2)
             self.assertFalse(os.path.exists(f"{self.node.client.alloc_dir(alloc_id)}/t/local/copy"))
@@ -164,7 +164,7 @@ grep CapEff /proc/self/status
                     ("private", template("private/config.json", "{}"), "private")):
                 with self.subTest(driver, attempt=name):
                     one_task = self.node.script_task(driver, "", attempt)
-                    self.assert_refused(self.red, f"{name}-{driver}", reason, one_task)
+                    self.assert_refused(self.red, f"{name}-{driver}", reason, one_task, **GROUPS.get(driver, {}))
         self.assertEqual(self.node.client.machine.path(self.blue_file).read_text(), BLUE_SECRET)
 
     def test_driver_options_cannot_reach_the_host(self) -> None:
