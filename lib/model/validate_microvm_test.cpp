@@ -25,7 +25,7 @@ std::string microvm_errors(const std::string& task,
 }
 
 TEST(MicrovmJobs, RefusesWhatAVmCannotDo) {
-    using testing::HasSubstr;
+    using ::testing::HasSubstr;
     const std::string image = R"("Config":{"image":"nginx"})", none = R"("Networks":[{"Mode":"none"}])";
     EXPECT_EQ(microvm_errors(image), "");
     EXPECT_THAT(microvm_errors(R"("Config":{})"), HasSubstr("either image or rootfs"));

@@ -50,8 +50,9 @@ class PluginTest(unittest.TestCase):
             text = (SOURCE / "examples/plugin-check/microvm.hcl").read_text()
             text = text.replace("/vmlinuz", microvm.kernel())
             (self.dir / "check.hcl").write_text(text.replace("busybox:1.36", registry.push("shell:1", busybox_image())))
-            done = subprocess.run([DROVER, "plugin", "check", "-json", "-config", self.dir / "check.hcl", *flags, plugin],
-                                  capture_output=True, text=True, check=False, env=os.environ | registry.env)
+            command = [DROVER, "plugin", "check", "-json", "-config", f"{self.dir}/check.hcl", *flags, str(plugin)]
+            done = subprocess.run(command, capture_output=True, text=True, check=False,
+                                  env=os.environ | registry.env)
         self.assertIn(done.returncode, (0, 1), done.stderr)
         checks = json.loads(done.stdout)["Checks"]
         self.assertEqual([check for check in checks if check["Result"] not in ("pass", "skip")], [])

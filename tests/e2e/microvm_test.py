@@ -230,6 +230,13 @@ class Exits(MicrovmTest):
         self.assertIn("/absent", event["DisplayMessage"])
         self.assertIn("image_paths", self.ended(outside)[1]["DisplayMessage"])
 
+    def test_validation_refuses_what_a_vm_cannot_do(self) -> None:
+        for old, new, reason in (('"bridge"', '"host"', "host's network"),
+                                 ("volumes = ", "devices = ", "devices")):
+            done = self.agent.cli("job", "validate", self.agent.job_file(WEB.replace(old, new)), ok=False)
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn(reason, done.stdout + done.stderr)
+
     def test_guest_sends_only_from_its_address_and_returns_the_interface(self) -> None:
         gateway = "172.26.64.1"
         script = f"""ping -c1 -w60 {gateway} >/dev/null && echo own address

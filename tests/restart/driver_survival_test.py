@@ -209,7 +209,7 @@ plugin "docker" {{
             state = self.state(name)
             self.assertEqual((state["State"], state["Restarts"]), ("running", 0))
             events = [e["Type"] for e in state["Events"]
-                      if e["Type"] != "Driver" or name != "microvm-exit"]  # its pull
+                      if e["Type"] != "Driver" or name not in ("oci-exit", "microvm-exit")]  # their pulls
             self.assertEqual(events, ["Received", "Task Setup", "Started"], name)
         self.assertEqual(self.pids(), pids, "task pids changed")
         before = {name: self.count(name) for name in self.allocs if name not in SILENT}
