@@ -15,6 +15,7 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
   SRCS
     agent.cpp
     agent_files.cpp
+    agent_stop.cpp
     cgroup_parent.cpp
     integrations/integrations.cpp
     memory_protector.cpp

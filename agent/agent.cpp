@@ -1,148 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/agent.h"
 
-#include <boost/asio/thread_pool.hpp>
-#include <thread>
-
-#include "agent/agent_files.h"
-#include "agent/alloc/alloc_registry.h"
-#include "agent/alloc/docker_routing.h"
-#include "agent/alloc/hooks/factories.h"
-#include "agent/alloc/prefetcher.h"
-#include "agent/allocdir/disk_image.h"
-#include "agent/allocdir/user_pool.h"
-#include "agent/artifacts/artifacts.h"
-#include "agent/cgroup_parent.h"
-#include "agent/client_stats.h"
-#include "agent/common/client_config.h"
-#include "agent/common/host_id.h"
-#include "agent/common/shutdown_limits.h"
-#include "agent/common/strand.h"
-#include "agent/devices/device_claims.h"
-#include "agent/devices/device_manager.h"
-#include "agent/host/plugin_host.h"
-#include "agent/host/record.h"
-#include "agent/integrations/integrations.h"
-#include "agent/link/await_reports.h"
-#include "agent/link/known_servers.h"
-#include "agent/link/node_credentials.h"
-#include "agent/link/remote_cluster.h"
-#include "agent/link/server_link.h"
-#include "agent/memory_protector.h"
-#include "agent/metrics/disk_monitor.h"
-#include "agent/metrics/host_stats.h"
-#include "agent/metrics/node_metrics.h"
-#include "agent/metrics/usage_reporter.h"
-#include "agent/network/alloc_network.h"
-#include "agent/node_metadata.h"
-#include "agent/node_service.h"
-#include "agent/restore_reporter.h"
-#include "agent/services/node_services.h"
-#include "agent/start_logd.h"
-#include "agent/storage/csi/csi.h"
-#include "agent/storage/volumes/host_volumes.h"
-#include "agent/store/store.h"
-#include "agent/task/sign_identity.h"
-#include "agent/wiring.h"
-#include "base/clock.h"
-#include "base/log.h"
-#include "base/strings.h"
-#include "fingerprint/fingerprint.h"
-#include "proto/agent/config.pb.h"
+#include "agent/agent_impl.h"
 
 namespace drover::agent {
 namespace {
 
-constexpr const char* kComponent = "client";
-constexpr int kIoThreads = 2;
 constexpr int kBlockingThreads = 4;
 constexpr int64_t kRemovalThreadsMax = 64;
 constexpr int64_t kSettleNs = 5 * kSecond;  // registration waits so long for the first fingerprints
-constexpr int64_t kDevStopNs = 60 * kSecond;
-constexpr int64_t kFlushNs = 5 * kSecond;
 
 }  // namespace
-
-class ClientAgent::Impl {
- public:
-    Impl(ClientOptions options, ports::ClusterPort& cluster)
-        : options_(std::move(options)),
-          client_(options_.config->client()),
-          cluster_(cluster),
-          work_(boost::asio::make_work_guard(io_)),
-          gc_timer_(io_) {}
-    ~Impl() { stop(StopKind::Orderly); }
-
-    Status start();
-    void stop(StopKind kind);
-    void reload(std::shared_ptr<const model::Node> node, std::string plugin_dir,
-                std::vector<PluginBlock> plugins);
-
-    ports::NodePort& port() { return *service_; }
-    PluginHost& plugins() { return *host_; }
-    const Identity& identity() const { return identity_; }
-    Status health() const { return link_->health(); }
-
- private:
-    Status open_state();
-    Status start_host();
-    void start_threads();
-    void make_networks();
-    void make_link();
-    void make_service();
-    void change_node(const std::function<void(model::Node&)>& change);
-    void look_around_later();
-    std::shared_ptr<const model::Node> node() const {
-        std::lock_guard lock(node_mutex_);
-        return node_;
-    }
-
-    ClientOptions options_;
-    // Its directories made complete, its cgroup_parent empty where none can be made.
-    agentconfig::Client client_;
-    ports::ClusterPort& cluster_;
-    Identity identity_;
-    Store::Contents contents_;
-    std::string boot_id_;
-
-    mutable std::mutex node_mutex_;
-    std::shared_ptr<const model::Node> node_;
-    std::unique_ptr<NodeMetadata> metadata_;
-
-    // Torn down by stop() in the order that matters; what is left goes in reverse order of declaration.
-    std::unique_ptr<Store> store_;
-    std::unique_ptr<LogdClient> logd_;
-    std::unique_ptr<UserPool> users_;  // before io_: runners, which hold ids, may end with its last handlers
-    boost::asio::io_context io_{kIoThreads};
-    std::unique_ptr<boost::asio::thread_pool> pool_, end_pool_, removal_pool_;
-    boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
-    std::vector<std::thread> threads_;
-    std::unique_ptr<PluginHost> host_;
-    std::shared_ptr<DeviceClaims> device_claims_;
-    std::unique_ptr<DeviceManager> devices_;
-    std::unique_ptr<OpenCall> driver_changes_;
-    std::unique_ptr<OpenCall> device_changes_;
-    std::unique_ptr<OpenCall> task_events_;
-    std::unique_ptr<AllocNetworks> networks_;
-    std::unique_ptr<Artifacts> artifacts_;
-    std::unique_ptr<Integrations> integrations_;
-    std::unique_ptr<NodeServices> services_;
-    std::unique_ptr<Csi> csi_;
-    std::unique_ptr<AllocRunner::Deps> runner_deps_;
-    std::unique_ptr<AllocRegistry> registry_;
-    std::unique_ptr<Prefetcher> prefetcher_;
-    std::shared_ptr<HostVolumes> volumes_;
-    std::unique_ptr<RestoreReporter> restores_;
-    std::unique_ptr<NodeCredentials> credentials_;
-    std::unique_ptr<ServerLink> link_;
-    std::unique_ptr<NodeMetrics> metrics_;
-    std::unique_ptr<NodeService> service_;
-    boost::asio::steady_timer gc_timer_;
-    std::unique_ptr<DiskMonitor> disks_;
-    std::unique_ptr<MemoryProtector> protector_;
-    bool stopped_ = false;
-    std::mutex stop_mutex_;
-};
 
 // ---- start
 
@@ -241,7 +109,7 @@ Status ClientAgent::Impl::start() {
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
     if (options_.shutting_down) registry_->begin_shutdown();
-    device_claims_->begin_releases();
+    device_claims_->begin_releases([this] { return runner_deps_->tasks.reaper->abandoned(); });
     disks_->start();
     host_->when_settled(kSettleNs, [this] { link_->start(); });
     look_around_later();
@@ -418,55 +286,6 @@ void ClientAgent::Impl::look_around_later() {
             change_node([this](model::Node& node) { fingerprint::refresh(*options_.config, node); });
         look_around_later();
     });
-}
-
-// ---- stop
-
-void ClientAgent::Impl::stop(StopKind kind) {
-    std::lock_guard lock(stop_mutex_);
-    if (std::exchange(stopped_, true)) return;
-    if (disks_) disks_->stop();
-    if (registry_ && kind == StopKind::Dev && !registry_->destroy_all(kDevStopNs)) {
-        log::warn(kComponent, "not everything ended in time");
-    }
-    if (link_ && kind == StopKind::Node) {
-        if (!registry_->finish_shutdown(shutdown_limits(client_.max_kill_timeout())))
-            log::warn(kComponent, "some tasks did not stop in time");
-        await_reports(*link_, kFlushNs);
-    }
-    if (services_ && kind != StopKind::Orderly) services_->settle(kFlushNs);
-    if (integrations_ && kind == StopKind::Dev) integrations_->tokens()->end_all(kFlushNs);
-    if (device_claims_) device_claims_->stop(kind == StopKind::Orderly ? 0 : kFlushNs);
-    if (link_) link_->stop();
-    if (registry_) registry_->detach_all();
-    driver_changes_.reset();
-    device_changes_.reset();
-    task_events_.reset();
-    if (host_) host_->stop(kind);
-    run_on(io_, [this] { gc_timer_.cancel(); });
-    work_.reset();
-    io_.stop();
-    for (auto& thread : threads_) thread.join();
-    artifacts_.reset();
-    csi_.reset();
-    if (pool_) pool_->join();
-    if (end_pool_) end_pool_->join();
-    if (removal_pool_) removal_pool_->join();
-    if (networks_) networks_->join();
-    if (store_)
-        if (auto status = store_->flush(kFlushNs); !status) log::error(kComponent, status.error().message());
-    if (kind == StopKind::Node && logd_)
-        for (const auto& stream : logd_->streams()) static_cast<void>(logd_->flush(stream.id, kFlushNs));
-    if (kind != StopKind::Orderly && logd_) {
-        if (auto status = logd_->shutdown(); !status) log::warn(kComponent, status.error().message());
-    }
-    if (metrics_) metrics_->detach_logd();
-    logd_.reset();  // its thread asks the registry, so it goes first
-    if (kind == StopKind::Orderly) return;
-    store_.reset();
-    if (kind == StopKind::Dev) remove_dev_directories(client_);
-    kill_log_relays(client_);
-    remove_cgroup_parent(client_);
 }
 
 Result<std::unique_ptr<ClientAgent>> ClientAgent::start(ClientOptions options, ports::ClusterPort& cluster) {

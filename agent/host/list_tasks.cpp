@@ -8,7 +8,6 @@ void PluginRpc::list_tasks(Done<std::vector<std::string>> done) {
     using Response = driverpb::ListTasksResponse;
     impl_->unary<Response>(
         "ListTasks", impl_->limits.call_ns, driverpb::ListTasksRequest(),
-        [s = impl_->driver.get()](auto... a) { s->async()->ListTasks(a...); },
         [done = std::move(done)](Result<Response> response) {
             if (!response) return done(std::move(response).error());
             done(std::vector<std::string>(response->task_ids().begin(), response->task_ids().end()));

@@ -131,7 +131,8 @@ std::vector<Command> alloc_commands() {
          .flags = {kDetach,
                    kVerbose,
                    {"force", kBool,
-                    "Skip shutdown delays and poststop tasks, also if it is already stopping."},
+                    "Skip shutdown delays and poststop tasks, and do not wait for a driver that cannot "
+                    "remove a task. Also applies if the allocation is already stopping."},
                    {"no-shutdown-delay", kBool, "Ignore the shutdown_delay of the group and its tasks."}},
          .args = one_argument("<alloc-id>"),
          .run = alloc_stop},

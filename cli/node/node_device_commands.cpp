@@ -31,7 +31,8 @@ std::vector<Command> node_device_commands() {
          .synopsis = "Returns a faulty device to service",
          .usage = "[options] <device-id>",
          .description =
-             "Clears a recorded fault, such as a GPU's Xid error. Reset or repair the device first.",
+             "Clears a recorded fault, such as a GPU's Xid error, and abandons a release that keeps "
+             "failing. Reset, repair or wipe the device first.",
          .flags = {{"node-id", kText,
                     "The node's ID or a prefix of it. Default: the addressed agent's node."}},
          .args = {1, 1},
