@@ -142,7 +142,7 @@ void RemoteTaskState::finish(const ExitResult& exit) {
             record.error = exit.error.substr(0, kErrorBytesMax);
         },
         OnError::Apply);
-    if (!saved)
+    if (!saved && saved.error().code() != Code::NotFound)  // a destroy may have overtaken this call
         log::warn("remote", "cannot store a task's exit result",
                   {{"task", id_}, {"error", saved.error().message()}});
     std::unique_lock lock(mutex);
