@@ -16,11 +16,12 @@ from pathlib import Path
 from typing import Any
 
 import microvm
-from drover import DROVER, Agent, free_ports, job, task, wait_for
+from drover import DROVER, Agent, job, task, wait_for
 from exec_test import Terminal
 from image_builder import nginx_image
 from image_registry import ImageRegistry
 from network_test import ONCE, config, setUpModule, tearDownModule  # noqa: F401
+from ports import free_ports
 
 SLOW = microvm.BOOT_SECONDS
 WEB = """
