@@ -17,6 +17,9 @@ namespace {
 constexpr std::string_view kPrefixes[] = {"drover-driver-", "drover-device-", "nomad-driver-",
                                           "nomad-device-"};
 
+// It cannot run tasks without its block, so other nodes are spared its process.
+constexpr std::string_view kOptInPlugin = "drover-driver-microvm";
+
 bool means(const PluginBlock& block, const std::string& key) {
     if (block.label == key) return true;
     for (auto prefix : kPrefixes) {
@@ -55,6 +58,7 @@ void scan(const std::string& dir, bool bundled, const std::vector<PluginBlock>& 
             continue;
         }
         FoundPlugin plugin{path, plugin_key(name), bundled, find_plugin_block(blocks, plugin_key(name))};
+        if (bundled && !plugin.block && plugin.key == kOptInPlugin) continue;
         if (!bundled && !plugin.block && !path_exists(pin_path(path))) {
             out->warnings.push_back(fmt::format(
                 "skipping plugin without a configuration block: {} (expected: plugin \"{}\" {{ ... }})", path,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The line prefixes of the crash report that a plugin writes to stderr and the agent parses. See
-// docs/extending/plugin-protocol.md.
+// docs/reference/plugin-protocol.md.
 #pragma once
 #include <csignal>
 #include <string_view>

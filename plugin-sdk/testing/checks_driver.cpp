@@ -66,6 +66,14 @@ Verdict fingerprint(Bench& bench) {
     for (const auto& [name, attribute] : found.attributes)
         if (std::holds_alternative<std::monostate>(attribute.value))
             return failed("attribute {}: expected a value, found none", name);
+    if (found.health == Health::Unhealthy) {  // the driver may still be testing the node
+        const auto stream = plugin->open_fingerprint(0);
+        const auto became_healthy = [&] {
+            if (stream->answered()) found = stream->result().value_or(found);
+            return found.health == Health::Healthy;
+        };
+        eventually(became_healthy);
+    }
     if (found.health != Health::Healthy)
         return failed("expected healthy, found {}: \"{}\"",
                       found.health == Health::Undetected ? "undetected" : "unhealthy", found.description);
@@ -237,8 +245,8 @@ const std::vector<Check>& driver_checks() {
     using enum Needs;
     static const std::vector<Check> table = {
         {"driver/capabilities", "Known isolation kinds and network modes", Driver, Plugin, capabilities},
-        {"driver/fingerprint", "The first message comes at once and says that tasks can run here", Driver,
-         Plugin, fingerprint},
+        {"driver/fingerprint", "The first message comes at once, and the driver is or soon becomes healthy",
+         Driver, Plugin, fingerprint},
         {"driver/fingerprint-held", "The fingerprint stream stays open", Driver, Plugin, fingerprint_held},
         {"driver/events-held", "The stream of task events stays open", Driver, Plugin, events_held},
         {"driver/task-schema", "The task schema is a valid one and takes the tasks' config", Driver, Plugin,

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // One call to a plugin, unary or streaming, that can be waited for, polled or cancelled.
 #pragma once
+#include <google/protobuf/message.h>
+
 #include <functional>
 #include <memory>
 #include <optional>
@@ -11,9 +13,6 @@
 
 namespace grpc {
 class Channel;
-}
-namespace google::protobuf {
-class Message;
 }
 
 namespace drover::sdk::testing {

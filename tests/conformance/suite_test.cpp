@@ -408,7 +408,7 @@ INSTANTIATE_TEST_SUITE_P(Directory, OutsideSystem, ::testing::ValuesIn(kOutsideC
                          ::testing::PrintToStringParamName());
 
 TEST(Suite, TheProtocolPageStatesEveryCheck) {
-    const std::string page = read_file("docs/extending/plugin-protocol.md").value();
+    const std::string page = read_file("docs/reference/plugin-protocol.md").value();
     for (const auto& check : sdk::testing::suite_checks())
         EXPECT_NE(page.find(fmt::format("`{}`", check.name)), std::string::npos) << check.name;
     EXPECT_NE(page.find(sdk::kCookieValue), std::string::npos);

@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Driver: what an author of a driver plugin implements. serve.h runs it as a plugin process; drivers/mock is the
-// smallest complete one. The rules that make tasks outlive agent and plugin are at each function.
+// Driver: what an author of a driver plugin implements. serve.h runs it as a plugin process.
+// The rules that make tasks outlive agent and plugin are at each function.
 //
-// Threads: the SDK calls from a pool of threads that grows with the calls in progress, so every function may block
-// (a stop waits for its task) and several run at the same time: guard what they share. Calls about one task are not
-// ordered by the SDK either; a host does not destroy a task while it starts it. wait_task alone must not block.
+// Threads: the SDK calls from a pool of threads that grows with the calls in progress, so every function may
+// block (a stop waits for its task) and several run at the same time: guard what they share. Calls about one
+// task are not ordered by the SDK either; a host does not destroy a task while it starts it. wait_task alone
+// must not block.
 //
-// Errors: the text of an Error is what the user reads. NotFound for a task id that is not known, unless a function says
-// otherwise. Unavailable and Cancelled mean a dead plugin to hosts, so the SDK sends them as Unknown.
+// Errors: the text of an Error is what the user reads. NotFound for a task id that is not known, unless a
+// function says otherwise. Unavailable and Cancelled mean a dead plugin to hosts, so the SDK sends them as
+// Unknown.
 //
-// Crash: this process may be killed at any instruction, and no destructor runs at its end. What must survive that is
-// the task with its output, and enough to find it: driver_state of the handle, or what lies under the task's id.
+// Crash: this process may be killed at any instruction, and no destructor runs at its end. What must survive
+// that is the task with its output, and enough to find it: driver_state of the handle, or what lies under the
+// task's id.
 #pragma once
 #include <cstdint>
 #include <functional>
