@@ -33,7 +33,7 @@ struct AgentComponents {
     DeviceFault device_fault;
     const agentconfig::Client& client;
     std::string region, boot_id;
-    std::string logd_binary = {};  // needed only for tasks with `logs.output`
+    std::string logd_binary = {};           // needed only for tasks with `logs.output`
     DeviceClaims* device_claims = nullptr;  // without it, devices are neither prepared nor released
 };
 

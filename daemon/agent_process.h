@@ -20,7 +20,7 @@ class Node;
 namespace drover::server {
 class JoinableServer;
 struct ServerOptions;
-}
+}  // namespace drover::server
 namespace drover::agent {
 class ClientAgent;
 class ConsulAdvertiser;
@@ -44,7 +44,7 @@ namespace drover::ports {
 class ClusterPort;
 class ClusterTls;
 class TaskSockets;
-}
+}  // namespace drover::ports
 
 namespace drover::daemon {
 
@@ -58,9 +58,10 @@ struct AgentSettings {
     std::string intro_token;
     std::vector<std::string> config_paths;  // the values of -config
     bool dev = false;
-    bool stop_tasks = false;                // stop the running tasks, then exit
-    std::string data_dir;                   // of config, or a temporary one
-    std::shared_ptr<UniqueFd> client_lock;  // of the temporary one, until that is removed at the end; else null
+    bool stop_tasks = false;  // stop the running tasks, then exit
+    std::string data_dir;     // of config, or a temporary one
+    // Locks a temporary data directory until it is removed. Otherwise null.
+    std::shared_ptr<UniqueFd> client_lock;
 };
 
 class ExpiryMonitor;
@@ -72,8 +73,8 @@ class AgentProcess {
     static Result<std::unique_ptr<AgentProcess>> start(AgentSettings settings);
     ~AgentProcess();
 
-    // Before stop() of an agent that leaves for good: drains the node when client.drain_on_shutdown says so; see
-    // agent_leave.h.
+    // Before stop() of an agent that leaves for good: drains the node when client.drain_on_shutdown says so;
+    // see agent_leave.h.
     void leave(const std::function<bool(int64_t)>& interrupted_within);
 
     // Dev also removes the data directory.
@@ -112,7 +113,7 @@ class AgentProcess {
     std::shared_ptr<ports::TaskSockets> sockets_;  // by which tasks ask http_; null without a client
     std::unique_ptr<agent::ClientAgent> client_;
     std::unique_ptr<PluginInstaller> installer_;  // null without a client
-    std::unique_ptr<api::AuditTrail> audit_;  // null when nothing is to be written down
+    std::unique_ptr<api::AuditTrail> audit_;      // null when nothing is to be written down
     std::unique_ptr<api::HttpServer> http_;
     std::unique_ptr<api::MetricsExporter> exporter_;   // null without a metrics sink
     std::unique_ptr<discovery::Discovery> discovery_;  // null when the configuration has none

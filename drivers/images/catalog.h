@@ -25,8 +25,8 @@ struct Record {
     std::vector<std::string> blobs;  // each is verified to decompress to the diff ID at the same index
     Configuration parsed;            // not stored
     // Records that were written by version 0.2 lack the next two.
-    std::string name;    // fully qualified, with the tag or digest
-    std::string digest;  // of the manifest or index that the name referred to, in hexadecimal
+    std::string name;                  // fully qualified, with the tag or digest
+    std::string digest;                // of the manifest or index that the name referred to, in hexadecimal
     std::string pulled_by = kOciUser;  // see Retention::user
 
     std::string image_id() const { return sha256_hex(configuration); }

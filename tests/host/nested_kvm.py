@@ -66,7 +66,7 @@ sleep 60
 
 def index_modules(kernel: guest.Kernel, directory: Path) -> Path:
     """Returns a directory to mount at /lib/modules, from which the guest loads modules on demand."""
-    modules = directory / "lib/modules" / kernel.version
+    modules: Path = directory / "lib/modules" / kernel.version
     modules.mkdir(parents=True)
     for name in ("kernel", "modules.builtin", "modules.builtin.modinfo", "modules.order"):
         (modules / name).symlink_to(Path(kernel.modules, name).resolve())
@@ -92,8 +92,8 @@ def qemu_command(kernel: guest.Kernel) -> list[str]:
                   "norandmaps")
     return [require_program("qemu-system-x86_64"), "-accel", "tcg", "-cpu", "max,la57=off", "-smp", "2",
             "-m", str(MEMORY_MB), "-object", f"memory-backend-memfd,id=ram,size={MEMORY_MB}M,share=on",
-            "-machine", "memory-backend=ram", "-nodefaults", "-no-reboot", "-display", "none", "-serial", "file:console",
-            "-kernel", os.path.abspath(kernel.image), "-initrd", "initrd", "-append", parameters,
+            "-machine", "memory-backend=ram", "-nodefaults", "-no-reboot", "-display", "none",
+            "-serial", "file:console", "-kernel", os.path.abspath(kernel.image), "-initrd", "initrd", "-append", parameters,
             "-drive", "id=disk,file=disk,format=raw,if=none,cache=unsafe", "-device", "nvme,drive=disk,serial=0",
             "-chardev", "socket,id=root,path=virtiofs", "-device", "vhost-user-fs-pci,chardev=root,tag=host",
             "-chardev", "file,id=output,path=/dev/stdout,append=on", "-device", "virtio-serial-pci",
