@@ -85,6 +85,29 @@ bool GuardedDriver::record_recovery(const std::string& task_id, uint64_t generat
     return true;
 }
 
+std::unique_ptr<OpenCall> GuardedDriver::wait_task(const std::string& task_id, Done<sdk::ExitResult> done) {
+    auto answered = [weak = weak_from_this(), task_id, generation = status().generation,
+                     done = std::move(done)](Result<sdk::ExitResult> exit) {
+        const auto self = std::static_pointer_cast<GuardedDriver>(weak.lock());
+        if (exit || !self || !self->record_failed_wait(task_id, generation, exit.error(), done))
+            done(std::move(exit));
+    };
+    return DriverClient::wait_task(task_id, std::move(answered));
+}
+
+bool GuardedDriver::record_failed_wait(const std::string& task_id, uint64_t generation, const Error& error,
+                                       const Done<sdk::ExitResult>& done) {
+    const std::lock_guard lock(trial_mutex_);
+    if (!trial_ || generation == trial_->old_generation || plugin_lost(error) || !started_.contains(task_id))
+        return false;
+    if (trial_->failure.empty())
+        trial_->failure = fmt::format("task {}: WaitTask failed: {}", task_id, error.message());
+    trial_->held.emplace_back([error, done](bool accepted) {
+        done(accepted ? error : Error(Code::Unavailable, "the plugin is being rolled back"));
+    });
+    return true;
+}
+
 void GuardedDriver::destroy_task(const std::string& task_id, Destroy how, Done<void> done) {
     {
         const std::lock_guard lock(trial_mutex_);

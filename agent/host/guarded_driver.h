@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A DriverClient that shields tasks from a new executable while `plugin install` tries it out.
 //
-// During a trial, task runners do not learn that the new instance failed to recover a task, since they would
-// declare it lost. Starts wait too, since the old executable might not recover a task of the new one.
+// During a trial, task runners do not learn that the new instance failed to recover a task or to wait for it,
+// since they would end it. Starts wait too, since the old executable might not recover a task of the new one.
 //
 // Threads: any. No callback runs while the mutex is held.
 #pragma once
@@ -30,6 +30,7 @@ class GuardedDriver : public DriverClient {
 
     void start_task(sdk::TaskConfig config, Done<sdk::StartedTask> done) override;
     void recover_task(sdk::TaskHandle handle, Done<void> done) override;
+    std::unique_ptr<OpenCall> wait_task(const std::string& task_id, Done<sdk::ExitResult> done) override;
     void destroy_task(const std::string& task_id, Destroy how, Done<void> done) override;
 
  private:
@@ -42,9 +43,11 @@ class GuardedDriver : public DriverClient {
     };
 
     std::shared_ptr<GuardedDriver> shared_self();
-    // Returns true if the trial holds the answer back.
+    // These return true if the trial holds the answer back.
     bool record_recovery(const std::string& task_id, uint64_t generation, const Status& status,
                          const Done<void>& done);
+    bool record_failed_wait(const std::string& task_id, uint64_t generation, const Error& error,
+                            const Done<sdk::ExitResult>& done);
 
     mutable std::mutex trial_mutex_;
     std::map<std::string, Task> started_;

@@ -47,8 +47,9 @@ class InstallTest : public HostTest {
         start({}, limits);
         ASSERT_EQ(failure_of(install(script("# 1"))), "no error");
         driver_ = host_->driver("mock_driver").value();
-        const auto handle = start_task(task("t1", {{"run_for", "1h"}})).value().handle;
-        runner_ = driver_->on_connected([driver = driver_, handle, lost = lost_](uint64_t generation) {
+        handle_ = start_task(task("t1", {{"run_for", "1h"}})).value().handle;
+        runner_ = driver_->on_connected([driver = driver_, handle = handle_,
+                                         lost = lost_](uint64_t generation) {
             if (generation == 1) return;
             driver->recover_task(handle, [lost](const Status& status) {
                 if (!status && !plugin_lost(status.error())) *lost = true;
@@ -68,6 +69,7 @@ class InstallTest : public HostTest {
     }
 
     std::string file_;
+    sdk::TaskHandle handle_;
     std::atomic<bool> cancelled_ = false;
     const std::shared_ptr<std::atomic<bool>> lost_ = std::make_shared<std::atomic<bool>>(false);
     std::unique_ptr<OpenCall> runner_;
@@ -115,6 +117,23 @@ TEST_F(InstallTest, APluginThatLosesATaskIsRolledBackBeforeTheRunnerLearnsOfIt) 
     faults.mutable_list_value()->add_values()->set_string_value("recovers_nothing");
     EXPECT_THAT(failure_of(install(script("# 2"), block_with("faults", faults))),
                 HasSubstr("cannot recover task t1: "));
+    expect_first_version();
+}
+
+TEST_F(InstallTest, APluginThatCannotWaitForATaskIsRolledBackBeforeTheRunnerLearnsOfIt) {
+    ASSERT_NO_FATAL_FAILURE(run_first_version());
+    Answer<sdk::ExitResult> waited;
+    const auto wait = std::make_shared<std::unique_ptr<OpenCall>>();
+    const auto waiter = driver_->on_connected(
+        [driver = driver_, wait, handle = handle_, done = waited.done()](uint64_t generation) {
+            if (generation != 2) return;
+            driver->recover_task(handle, [=](const Status&) { *wait = driver->wait_task("t1", done); });
+        });
+    model::Value faults;
+    faults.mutable_list_value()->add_values()->set_string_value("fails_waits");
+    ASSERT_THAT(failure_of(install(script("# 2"), block_with("faults", faults))),
+                HasSubstr("task t1: WaitTask failed: "));
+    EXPECT_TRUE(plugin_lost(waited.get().error()));
     expect_first_version();
 }
 

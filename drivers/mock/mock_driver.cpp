@@ -256,6 +256,7 @@ Result<std::shared_ptr<MockTask>> MockDriver::find(const std::string& task_id, s
 }
 
 Status MockDriver::wait_task(const std::string& task_id, sdk::ExitCallback done) {
+    if (fault("fails_waits")) return Error(Code::Internal, "the wait failed");
     std::shared_ptr<MockTask> task;
     {
         std::lock_guard lock(mutex_);

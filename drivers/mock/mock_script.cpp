@@ -35,7 +35,7 @@ const std::vector<std::string>& fault_names() {
         "destroys_running",   "remembers_destroyed",   "accepts_unknown",   "recovers_nothing",
         "recovers_anew",      "loses_exit_codes",      "recovers_anything", "accepts_any_signal",
         "measures_nothing",   "tells_no_start",        "leaks_threads",     "leaks_descriptors",
-        "leaks_memory",       "leaks_processes",       "leaves_a_process"};
+        "leaks_memory",       "leaks_processes",       "leaves_a_process",  "fails_waits"};
     return names;
 }
 

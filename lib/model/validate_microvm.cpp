@@ -8,6 +8,7 @@ namespace drover::model {
 namespace {
 
 constexpr int64_t kMicrovmMemoryMbMin = 128;  // as in drivers/microvm/config.h
+constexpr int64_t kMicrovmDiskMbMin = 16, kMicrovmDiskMbMax = 262144;
 
 // Returns a bit for each stage in which the task runs: before, with and after the main tasks.
 unsigned lifecycle_stages(const Task& task) {
@@ -21,6 +22,11 @@ void check_microvm_config(const MapValue& config, Findings& findings) {
         findings.add("config: expected either image or rootfs, found {}", has("image") ? "both" : "neither");
     if (has("rootfs") && !has("command") && !has("entrypoint"))
         findings.add("config: command is required with rootfs");
+    for (const auto* size : config_values(config, "disk_size"))
+        if (size->has_int_value() &&
+            (size->int_value() < kMicrovmDiskMbMin || size->int_value() > kMicrovmDiskMbMax))
+            findings.add("config: disk_size: expected {} to {} MB, found {}", kMicrovmDiskMbMin,
+                         kMicrovmDiskMbMax, size->int_value());
     for (const auto* volume : config_values(config, "volumes"))
         if (volume->string_value().starts_with('/'))
             findings.add(

@@ -32,6 +32,8 @@ TEST(MicrovmJobs, RefusesWhatAVmCannotDo) {
     EXPECT_THAT(microvm_errors(R"("Config":{"rootfs":"/a"})"), HasSubstr("command is required"));
     EXPECT_THAT(microvm_errors(R"("Config":{"image":"a","volumes":["/a:/b"]})"),
                 HasSubstr("the host's files"));
+    EXPECT_THAT(microvm_errors(R"("Config":{"image":"a","disk_size":1})"),
+                HasSubstr("disk_size: expected 16"));
     EXPECT_THAT(microvm_errors(image, R"("Count":1)"), HasSubstr("the host's network"));
     EXPECT_THAT(microvm_errors(image, none + R"(,"EphemeralDisk":{"Sticky":true})"),
                 HasSubstr("remove sticky"));

@@ -142,6 +142,7 @@ TEST_F(RemoteDriverTest, SigkillFollowsARefusedSignal) {
     EXPECT_TRUE(driver_->stop_task(id_, 10 * kMillisecond, ""));
     EXPECT_EQ(exit_of().signal, 9);
     EXPECT_TRUE(stopped.get());
+    EXPECT_EQ(events().size(), 1u);
 }
 
 TEST_F(RemoteDriverTest, SigkillFollowsABlockedSignal) {

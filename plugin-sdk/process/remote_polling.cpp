@@ -222,10 +222,10 @@ void RemoteDriver::Table::kill_in_background(const TaskPtr& task) {
 // programs exit without cleaning up when they get a second one.
 void RemoteDriver::Table::send_stop_signal(const TaskPtr& task, const std::string& name, int64_t timeout_ns) {
     const auto last_attempt = steady_after(timeout_ns - kSecond);
-    for (bool first = true; !task->ended(); first = false) {
+    while (!task->ended()) {
         const Status sent = signal(task, name);
         if (sent || sent.error().code() == Code::NotFound) return poll_fast(task);
-        if (first && !task->ended())
+        if (!task->ended() && !task->signal_error_reported.exchange(true))
             task->emit(fmt::format("Cannot send {}; SIGKILL follows after {}: {}", name,
                                    format_duration(timeout_ns), sent.error().message()));
         if (sent.error().code() != Code::Unavailable || steady_after(0) >= last_attempt) return;

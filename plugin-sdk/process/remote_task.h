@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One task of a RemoteDriver: its record on disk and its state in memory.
 #pragma once
+#include <atomic>
 #include <condition_variable>
 #include <functional>
 #include <mutex>
@@ -76,6 +77,7 @@ class RemoteTaskState {
     std::optional<int64_t> fast_polls;  // counts the polls since the task was signalled
     int64_t finished_looks = 0, failed_looks = 0, failed_kills = 0;
     bool unreachable = false;  // an event has reported the task as unreachable
+    std::atomic<bool> signal_error_reported = false;  // hosts repeat a failed stop
     bool must_die = false;     // its kill timeout has passed, so SIGKILL is repeated until it arrives
     bool killing = false;      // a SIGKILL is being sent or has arrived
     std::optional<Error> kill_error;

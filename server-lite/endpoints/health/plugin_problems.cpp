@@ -33,7 +33,8 @@ std::pair<const char*, std::string> describe_plugin_problem(const ReportedProble
             return {"task-unreachable", fmt::format("Driver {} cannot tell whether {} runs.", plugin, task)};
         case ReportedProblem::TASK_NOT_REMOVED:
             return {"task-not-removed",
-                    fmt::format("Driver {} has not removed {}. The agent keeps trying.", plugin, task)};
+                    fmt::format("Driver {} has not removed {}. It may still run, and the agent keeps trying.",
+                                plugin, task)};
         case ReportedProblem::TASK_ORPHANED:
             return {"task-orphaned",
                     fmt::format("Driver {} has {}, which the agent does not manage.", plugin, task)};
@@ -72,6 +73,10 @@ void add_plugin_problems(const State& state, const model::Node& node, const mode
         if (visible && known) task += fmt::format(" ({}/{})", record->brief.ns, record->brief.job_id);
         auto [kind, description] = describe_plugin_problem(reported, task);
         if (kind == nullptr) continue;
+        if (visible && known && reported.kind() == ReportedProblem::TASK_NOT_REMOVED &&
+            !record->brief.client_terminal)
+            description += fmt::format(" To stop waiting for it, run `drover alloc stop -force {}`.",
+                                       short_id(reported.alloc_id()));
         if (visible && !reported.error().empty()) description += " Error: " + reported.error();
         auto& problem = add_node_warning(out, kind, node, description, reported.since());
         if (visible && known) problem.set_alloc_id(std::string(record->brief.id));

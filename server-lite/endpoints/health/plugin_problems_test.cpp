@@ -69,6 +69,7 @@ TEST_F(PluginProblemsTest, KnownKindsAreListedUpToALimit) {
     const auto problems = seen_by("red");
     ASSERT_EQ(problems.size(), 63u);
     EXPECT_EQ(problems[0].kind(), "task-not-removed");
+    EXPECT_NE(problems[0].description().find("drover alloc stop -force a1"), std::string::npos);
     EXPECT_EQ(problems[1].kind(), "device-not-released");
 }
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # drover job run example.nomad.hcl
-# The agent needs:  plugin_dir = "<where the binary is>"  and
+# Install the plugin on a client first (see README.md), with this block in the agent's configuration:
 #   plugin "drover-device-@NAME@" { config { paths = ["/dev/zero"] } }
 job "example" {
   group "example" {

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # drover job run example.nomad.hcl
-# The agent needs:  plugin_dir = "<where the binary is>"  and  plugin "drover-driver-@NAME@" { config {} }
+# Install the plugin on a client first; see README.md.
 job "example" {
   group "example" {
     task "example" {
