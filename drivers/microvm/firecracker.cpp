@@ -55,9 +55,10 @@ Error exec_firecracker(const Jail& jail) {
     DROVER_CHECK(prepare_firecracker(jail));
     const std::string id = std::to_string(jail.uid);
     // Without cgroup or namespace options, the jailer leaves the process in those that it has.
+    // At the level Warn, Firecracker fills the console with the kernel's probes for absent devices.
     return exec_program({jail.machine.jailer, "--id", kVmId, "--exec-file", jail.machine.program, "--uid", id,
                          "--gid", id, "--chroot-base-dir", jail.dir, "--", "--no-api", "--config-file",
-                         "/config.json", "--level", "Warn"});
+                         "/config.json", "--level", "Error"});
 }
 
 }  // namespace
