@@ -9,6 +9,8 @@ The ratchet: files over the limit are listed in tools/tidy_ratchet.txt with thei
 Quotations: `<!-- quote: examples/plugins/x.cpp [part] -->` in a page is followed by a code block with exactly what stands
 between `// [part]` and `// [/part]` in that compiled file (`tools/tidy.py --quote` writes it).
 """
+import functools
+import itertools
 import os
 import re
 import subprocess
@@ -138,14 +140,29 @@ def check_ratchet(lengths, findings, rewrite):
             findings.append(f"{path}:1: {n} lines (at most {known.get(path, LINES_MAX)}); split it by meaning")
 
 
+@functools.cache
+def heading_anchors(page: str) -> set[str]:
+    """Returns the anchors that GitHub gives the page's headings."""
+    with open(page) as f:
+        prose = re.sub(r"(?ms)^```.*?^```", "", f.read())
+    anchors: set[str] = set()
+    for heading in re.findall(r"(?m)^#+ (.*)", prose):
+        name = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+        candidates = itertools.chain([name], (f"{name}-{n}" for n in itertools.count(1)))
+        anchors.add(next(anchor for anchor in candidates if anchor not in anchors))
+    return anchors
+
+
 def check_links(path, text, findings):
     for number, line in enumerate(text.split("\n"), 1):
-        for target in re.findall(r"\]\(([^)#\s]+)(?:#[^)]*)?\)", line):
+        for target, anchor in re.findall(r"\]\(([^)#\s]*)(?:#([^)]*))?\)", line):
             if "://" in target or target.startswith("mailto:"):
                 continue
-            full = os.path.normpath(os.path.join(ROOT, os.path.dirname(path), target))
+            full = os.path.normpath(os.path.join(ROOT, os.path.dirname(path), target or os.path.basename(path)))
             if not os.path.exists(full):
                 findings.append(f"{path}:{number}: dead link {target}")
+            elif anchor and full.endswith(".md") and anchor not in heading_anchors(full):
+                findings.append(f"{path}:{number}: dead link {target}#{anchor}: the page has no such heading")
 
 
 def quoted(source, part):
