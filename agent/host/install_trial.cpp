@@ -56,7 +56,9 @@ Status launch_and_watch(const InstallTrial& trial, bool was_usable) {
         if (trial.cancelled) return Error(Code::Cancelled, "the agent is stopping");
         const int64_t now = mono_now();
         DROVER_TRY(const auto missing, check_readiness(trial, launch, was_usable));
-        if (missing.empty() && now - unready_at >= kTrialStableNs) return {};
+        const bool has_tasks = trial.driver && trial.driver->trial_progress().recovered > 0;
+        const int64_t stable_ns = kTrialStableNs + (has_tasks ? trial.verdict_ns : 0);
+        if (missing.empty() && now - unready_at >= stable_ns) return {};
         if (missing.empty()) continue;
         unready_at = now;
         if (now - began > trial.ready_ns)

@@ -16,6 +16,7 @@ struct InstallTrial {
     PluginSupervisor::Spec spec;
     GuardedDriver* driver;  // null for a device plugin
     int64_t ready_ns;       // from the plugin's configuration to its fingerprint, health and task recovery
+    int64_t verdict_ns;     // how long the host withholds a failed WaitTask, in case the plugin is exiting
     const std::atomic<bool>& cancelled;
 };
 

@@ -187,9 +187,10 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         auto& supervisor = **found;
         auto* driver = pin.type == "driver" ? client(pin.name).get() : nullptr;
         lock.unlock();
-        DROVER_CHECK(run_install_trial({directory, directory.staged(request.file_name), supervisor, spec,
-                                        driver, options.limits.connect_wait_ns, cancelled},
-                                       outcome));
+        DROVER_CHECK(
+            run_install_trial({directory, directory.staged(request.file_name), supervisor, spec, driver,
+                               options.limits.connect_wait_ns, options.limits.verdict_ns, cancelled},
+                              outcome));
         return outcome;
     }
 
