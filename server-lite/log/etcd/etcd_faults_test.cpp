@@ -64,12 +64,17 @@ TEST(EtcdFaults, AKilledEtcdLosesNothingAndDoesNothingTwice) {
     ASSERT_TRUE(eventually([&] { return open == 0; }));
     for (auto* server : {&writer, &reader})
         ASSERT_TRUE(eventually([&] { return read_index(*server->log).has_value(); }));
-    EXPECT_EQ(writer.machine.read(), reader.machine.read());
-    auto commands = writer.commands();
-    std::sort(commands.begin(), commands.end());
-    EXPECT_EQ(std::unique(commands.begin(), commands.end()), commands.end()) << "written twice";
-    for (const auto& command : acknowledged)
-        EXPECT_TRUE(std::binary_search(commands.begin(), commands.end(), command)) << command;
+    for (auto* server : {&writer, &reader}) {
+        auto commands = server->commands();
+        std::sort(commands.begin(), commands.end());
+        EXPECT_EQ(std::unique(commands.begin(), commands.end()), commands.end()) << "written twice";
+        for (const auto& command : acknowledged)
+            EXPECT_TRUE(std::binary_search(commands.begin(), commands.end(), command)) << command;
+    }
+    // A new leader's empty entry, or a write whose outcome was unknown, can follow the first server's
+    // barrier.
+    EXPECT_TRUE(eventually([&] { return writer.machine.read() == reader.machine.read(); }))
+        << writer.machine.read().size() << " and " << reader.machine.read().size() << " entries";
 }
 
 TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
