@@ -10,6 +10,7 @@
 #include "model/status.h"
 #include "model/template_restart.h"
 #include "model/validate.h"
+#include "server-lite/state/canaries.h"
 
 namespace drover::migrate {
 namespace {
@@ -68,6 +69,22 @@ std::string restart_reason(const server::State& state, const server::AllocRecord
     return "";
 }
 
+// Describes an active deployment, and the command that helps it finish.
+std::string deployment_advice(const model::Deployment& deployment) {
+    if (deployment.status() == model::kDeploymentPaused)
+        return "is paused. Before the move, fail it or resume it: nomad deployment resume";
+    for (const auto& [name, group] : deployment.task_groups())
+        if (server::awaits_promotion(group) && !group.auto_promote())
+            return "awaits promotion. Before the move, fail it or promote its healthy canaries: nomad "
+                   "deployment promote";
+    return fmt::format("is {}. Before the move, let it finish: nomad deployment status -monitor",
+                       deployment.status());
+}
+
+std::string job_label_of(std::string_view id, std::string_view ns) {
+    return fmt::format("Job {:?} in namespace {:?}", id, ns);
+}
+
 class Preflight {
  public:
     Preflight(const server::State& state, Report& report) : state_(state), report_(report) {}
@@ -75,6 +92,7 @@ class Preflight {
     void run(const std::vector<NamedConfig>& configs) {
         state_.jobs.each([&](std::string_view, const server::JobPtr& job) { check_job(*job); });
         state_.allocs.each([&](std::string_view, const server::AllocPtr& record) { check_alloc(*record); });
+        note_unfinished_work();
         state_.variables.each([&](std::string_view, const auto& variable) {
             const auto& meta = variable->meta();
             time_limit(
@@ -110,6 +128,22 @@ class Preflight {
             report_.risks.insert(fmt::format("{} {}", text, remedy));
         else
             report_.notes.insert(text);
+    }
+
+    // Deployments and drains survive the move, but make no progress while the cluster is on hold.
+    void note_unfinished_work() {
+        state_.deployments.each([&](std::string_view, const server::DeploymentPtr& deployment) {
+            if (!model::deployment_active(deployment->status())) return;
+            report_.notes.insert(fmt::format("{}: its deployment {} {}",
+                                             job_label_of(deployment->job_id(), deployment->namespace_()),
+                                             deployment_advice(*deployment), deployment->id()));
+        });
+        state_.nodes.each([&](std::string_view, const server::NodePtr& node) {
+            if (!node->has_drain_strategy()) return;
+            report_.notes.insert(fmt::format(
+                "Node {:?} is draining. Before the move, let the drain finish: nomad node drain -monitor {}",
+                node->name(), node->id()));
+        });
     }
 
     void check_job(const model::Job& job) {
@@ -202,7 +236,7 @@ class Preflight {
 }  // namespace
 
 std::string job_label(const model::Job& job) {
-    return fmt::format("Job {:?} in namespace {:?}", job.id(), job.namespace_());
+    return job_label_of(job.id(), job.namespace_());
 }
 
 void run_preflight(const server::State& state, const std::vector<NamedConfig>& configs, Report& report) {

@@ -3,6 +3,7 @@
 import hashlib
 import io
 import json
+import re
 import resource
 import struct
 import subprocess
@@ -16,7 +17,7 @@ from drover import DROVER, Agent, job, task, wait_for
 from nomad_cluster import Member, NomadCluster
 from vault import Vault
 
-NODE, JOB, ALLOC, VAULT_ACCESSOR, POLICY, TOKEN, VARIABLE, OLD_ROOT_KEY = 0, 1, 4, 8, 11, 12, 22, 24
+NODE, JOB, ALLOC, VAULT_ACCESSOR, DEPLOYMENT, POLICY, TOKEN, VARIABLE, OLD_ROOT_KEY = 0, 1, 4, 8, 10, 11, 12, 22, 24
 SECRET = "hunter2"
 MINUTE = 60 * 10**9
 CLIENT = 'data_dir = "/var/lib/nomad"\n%s\nclient {\nenabled = true\nservers = ["127.0.0.1"]\n%s\n}'
@@ -160,6 +161,27 @@ class Snapshots(unittest.TestCase):
         ):
             with self.subTest(text):
                 self.expect(code, text, self.edited(records), "check")
+
+    def test_check_notes_unfinished_deployments_and_drains(self) -> None:
+        def deployment(name: str, status: str, **group: Any) -> bytes:
+            return record(DEPLOYMENT, ID=f"id-{name}", Namespace="team", JobID=name, Status=status,
+                          TaskGroups={"g": group})
+        self.file.write_bytes(self.edited(
+            deployment("auto", "running", DesiredCanaries=1, AutoPromote=True)
+            + deployment("canary", "running", DesiredCanaries=1)
+            + deployment("done", "successful")
+            + deployment("failed", "failed", DesiredCanaries=1)
+            + deployment("paused", "paused", DesiredCanaries=1)
+            + deployment("promoted", "running", DesiredCanaries=1, Promoted=True)
+            + record(NODE, ID="n1", Name="busy", Status="ready", DrainStrategy={"Deadline": MINUTE})
+            + record(NODE, ID="n2", Name="idle", Status="ready")))
+        done = self.nomad.drover("migrate", "check", "-snapshot", str(self.file))  # notes do not fail the check
+        self.assertEqual(re.findall(r'(?m)^- (?:Job|Node) "(\w+)".* (is \w+|awaits promotion).*: (.*)', done.stdout), [
+            ("auto", "is running", "nomad deployment status -monitor id-auto"),
+            ("canary", "awaits promotion", "nomad deployment promote id-canary"),
+            ("paused", "is paused", "nomad deployment resume id-paused"),
+            ("promoted", "is running", "nomad deployment status -monitor id-promoted"),
+            ("busy", "is draining", "nomad node drain -monitor n1")])
 
     def test_check_reads_the_configuration(self) -> None:
         server = Path(self.nomad.config).read_text()
