@@ -146,7 +146,7 @@ sdk::ExitResult ExecutorTask::read_exit() const {
         result.exit_code = result.signal ? 128 + result.signal : WEXITSTATUS(status);
     } else {
         result.exit_code = -1;
-        result.error = "exit status unknown: cannot ask Nomad's executor: " + asked.error().message();
+        result.error = "exit status unknown: cannot query Nomad's executor: " + asked.error().message();
     }
     if (result.signal == SIGKILL && !task_.cgroups().empty())
         if (const auto group = cgroup::Cgroup::open(task_.cgroups(0)); group && group->oom_kills() > 0)
@@ -187,12 +187,12 @@ Status ExecutorTask::stop(int64_t timeout_ns, const std::string& signal_name) {
     if (await_exit(timeout_ns)) return {};
     DROVER_CHECK(kill_process(task_.process()));
     if (await_exit(kKilledTaskNs)) return {};
-    return make_error(Code::DeadlineExceeded, "task {} has not ended after SIGKILL", config_.id);
+    return make_error(Code::DeadlineExceeded, "task {} did not exit after SIGKILL", config_.id);
 }
 
 Status ExecutorTask::destroy(sdk::Force force) {
     if (force == sdk::Force::No && runs())
-        return make_error(Code::FailedPrecondition, "task {} still runs", config_.id);
+        return make_error(Code::FailedPrecondition, "task {} is still running", config_.id);
     auto status = stop(0, "SIGKILL");
     if (status) status = remove_leftovers(task_);
     return status ? status : Status(std::move(status).error().with_retry(Retry::Yes));

@@ -83,7 +83,7 @@ Status start_log_relay(const AdoptedTask& task, const std::function<std::string(
     DROVER_TRY(const auto child, launch(relay));
     int status = 0;
     TEMP_FAILURE_RETRY(::waitpid(child.pid, &status, 0));  // it detaches at once
-    if (status != 0) return make_error(Code::Internal, "{} ended with wait status {}", helper, status);
+    if (status != 0) return make_error(Code::Internal, "{} exited with wait status {}", helper, status);
     return {};
 }
 

@@ -89,7 +89,7 @@ Status kill_process(const ProcessRef& process) {
         ::unlink(fmt::format("/proc/{}/root{}", process.pid(), process.socket()).c_str());
     signal_process(pidfd->get(), process.pid(), SIGKILL);
     if (sys::pidfd_exited(pidfd->get(), kExitTimeoutMs)) return {};
-    return make_error(Code::DeadlineExceeded, "process {} still runs after SIGKILL", process.pid());
+    return make_error(Code::DeadlineExceeded, "process {} is still running after SIGKILL", process.pid());
 }
 
 Result<std::string> adopt_helper_path(std::string_view prefix) {

@@ -68,7 +68,7 @@ TEST_F(StatusTest, ServersThatAreOpenToEverybody) {
     answer<cluster::StatusRequest>("Cluster.Members", members);
     testing::Console console;
     EXPECT_EQ(run_command_line({"server", "members"}, console.streams), 0) << console.both;
-    shows(console.err, "the HTTP port of a.global, c.global may do everything");
+    shows(console.err, "the HTTP port of a.global, c.global has full access");
     EXPECT_EQ(console.out.find("HTTP"), std::string::npos);  // scripts read that
 }
 

@@ -18,10 +18,10 @@ Result<std::string> expand_addresses(const std::string& text,
         if (open == std::string::npos) return out;
         const auto close = text.find("}}", open);
         if (close == std::string::npos)
-            return make_error(Code::InvalidArgument, "\"{}\": the template's \"}}}}\" is missing", text);
+            return make_error(Code::InvalidArgument, "\"{}\": the template has no closing \"}}}}\"", text);
         const auto one = text.substr(open, close + 2 - open);
         DROVER_TRY(auto address, templates::expand_sockaddr(one, addresses));
-        if (address.empty()) return make_error(Code::NotFound, "{} fits no address of this machine", one);
+        if (address.empty()) return make_error(Code::NotFound, "{} matches no address of this machine", one);
         out += address;
         at = close + 2;
     }

@@ -36,8 +36,8 @@ TEST(AddressTemplate, ChoosesAnAddressOfTheMachine) {
 
 TEST(AddressTemplate, SaysWhatIsWrong) {
     EXPECT_EQ(expand("{{ GetInterfaceIP \"eth9\" }}"),
-              "{{ GetInterfaceIP \"eth9\" }} fits no address of this machine");
-    EXPECT_EQ(expand("{{ GetPrivateIP"), "\"{{ GetPrivateIP\": the template's \"}}\" is missing");
+              "{{ GetInterfaceIP \"eth9\" }} matches no address of this machine");
+    EXPECT_EQ(expand("{{ GetPrivateIP"), "\"{{ GetPrivateIP\": the template has no closing \"}}\"");
     EXPECT_EQ(expand("{{ GetPrivateIP | reverse }}"), "template: :1: function \"reverse\" not defined");
     EXPECT_EQ(expand("{{ GetMyIP }}"), "template: :1: function \"GetMyIP\" not defined");
 }

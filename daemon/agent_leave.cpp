@@ -59,7 +59,7 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
     while (!interrupted_within(kSecond)) {
         if (deadline_ns != 0 && mono_now() - begin > std::max<int64_t>(deadline_ns, 0) + kAfterDeadlineNs)
             return make_error(Code::DeadlineExceeded,
-                              "allocations still run or migrate {} after the deadline",
+                              "allocations are still running or migrating {} after the deadline",
                               format_duration(kAfterDeadlineNs));
         cluster::NodeGetRequest request;
         request.set_node_id(node_id);
@@ -81,7 +81,7 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
         if (!std::exchange(logged, true))
             log::info("agent", "waiting for replacements to fetch this node's disks");
     }
-    return make_error(Code::Cancelled, "interrupted; the servers drain the node on");
+    return make_error(Code::Cancelled, "interrupted; the drain continues");
 }
 
 }  // namespace drover::daemon

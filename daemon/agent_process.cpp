@@ -139,12 +139,12 @@ Status AgentProcess::listen_for_http() {
     // sockets.
     const auto socket = fmt::format("unix://{}/agent.sock", settings_.data_dir);
     if (const auto local = http_->also_listen(socket); !local)
-        log::warn("http", "no socket for local administration", {{"error", local.error().message()}});
+        log::warn("http", "cannot create the local administration socket",
+                  {{"error", local.error().message()}});
     if (is_open())
         log::warn("http",
-                  "whoever reaches the HTTP port may do everything, and run programs as root: neither "
-                  "acl.enabled nor "
-                  "tls.verify_https_client is true",
+                  "anyone who can reach the HTTP port has full access and can run programs as root: set "
+                  "acl.enabled or tls.verify_https_client",
                   {{"address", http_->addresses().front()}, {"see", "docs/operating/tls.md"}});
     return {};
 }
@@ -319,7 +319,8 @@ void AgentProcess::serve_discovery() {
     self.server = server_ != nullptr;
     if (!client_ && c.acl().enabled())
         log::warn("discovery",
-                  "no client runs in this agent, so the servers do not know it: nobody finds services here",
+                  "service discovery will find no services: with ACLs, only a client can read the catalog "
+                  "from the servers",
                   {{"expected", "client { enabled = true }"}});
     const auto& searched = c.discovery().namespaces();
     discovery_->serve(*cluster_, client_ ? client_->identity().secret_id : "", std::move(self),
@@ -333,7 +334,8 @@ void AgentProcess::leave(const std::function<bool(int64_t)>& interrupted_within)
         if (auto done = drain_node(*cluster_, client_->node_id(), client_->identity().secret_id, how,
                                    interrupted_within);
             !done)
-            log::error("agent", "leaving a node that is not drained", {{"error", done.error().message()}});
+            log::error("agent", "leaving although the node's drain did not finish",
+                       {{"error", done.error().message()}});
     }
     joiner_.reset();
     renewer_.reset();  // it would join the servers again
@@ -363,7 +365,8 @@ void AgentProcess::stop(agent::StopKind kind) {
         ::unlink((settings_.data_dir + "/client/state.db")
                      .c_str());  // first: no other -dev takes over what is left
         if (auto removed = remove_tree(settings_.data_dir); !removed)
-            log::error("agent", "directory of -dev not removed", {{"error", removed.error().message()}});
+            log::error("agent", "cannot remove the -dev data directory",
+                       {{"error", removed.error().message()}});
         settings_.client_lock.reset();
     }
 }

@@ -101,7 +101,7 @@ Result<IssuedCredentials> CredentialSources::call_own_server(std::string_view me
     while (future.wait_for(kRenewalCancelPoll) != std::future_status::ready) {
         if (!canceller_.cancelled() && mono_now() < deadline) continue;
         cancel->cancel();
-        return Error(Code::DeadlineExceeded, "the leader does not respond");
+        return Error(Code::DeadlineExceeded, "the leader is not responding");
     }
     DROVER_TRY(auto response, future.get());
     return IssuedCredentials{std::move(response), std::move(prepared.key_pem)};

@@ -217,8 +217,8 @@ Result<std::string> query_plugin_dir(const std::string& data_dir) {
         std::this_thread::sleep_for(kInstallRetryPause);
     }
     return make_error(Code::FailedPrecondition,
-                      "the agent of {} does not accept plugins: it runs no client, is still starting, or is "
-                      "older than this command and needs a restart",
+                      "the agent that uses {} does not accept plugins: it is not a client, is still "
+                      "starting, or is older than this command and needs a restart",
                       data_dir);
 }
 

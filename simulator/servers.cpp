@@ -142,7 +142,7 @@ Result<std::unique_ptr<Servers>> Servers::start(SimulatedRuntime& world, ServerO
     if (count > 1)
         for (const auto& one : all->servers_) one->core->log->bootstrap(peers, [](const auto&) {});
     for (int i = 0; i < 600 && !all->state(); ++i) world.run_for(kSecond);
-    if (!all->state()) return Error(Code::Unavailable, "the simulated servers have elected no leader");
+    if (!all->state()) return Error(Code::Unavailable, "the simulated servers have not elected a leader");
     // The leader learns its peers' feature levels partly from gossip, which is not simulated.
     const auto upgraded = [&] {
         const auto current = all->state();

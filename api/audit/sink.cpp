@@ -149,7 +149,7 @@ void AuditSink::log_result(const Status& written, size_t lines) {
                        {{"sink", options_.name}, {"error", written.error().message()}});
         lost_ += lines;
     } else if (lost_ > 0) {
-        log::warn("audit", "the audit trail is written again",
+        log::warn("audit", "writing to the audit trail has resumed",
                   {{"sink", options_.name}, {"lines_missing", lost_}});
         lost_ = 0;
     }

@@ -28,16 +28,17 @@ Result<Address> parse_address(const std::string& text) {
     if (text.find("://") == std::string::npos) {
         if (text.find(':') != std::string::npos)
             return invalid(fmt::format("parse \"{}\": first path segment in URL cannot contain colon", text));
-        return invalid("a URL like http://127.0.0.1:4646 or unix:///path is expected");
+        return invalid("expected a URL such as http://127.0.0.1:4646 or unix:///path");
     }
     if (starts_with(text, "unix://")) {
-        if (text.size() == std::string_view("unix://").size()) return invalid("a socket path is expected");
+        if (text.size() == std::string_view("unix://").size()) return invalid("expected a socket path");
         return Address{"http://127.0.0.1", text.substr(7)};
     }
     DROVER_TRY(const http::Url url, http::parse_url(text));
     if (!url.user_info.empty())
         return make_error(Code::InvalidArgument,
-                          "invalid address '{}': user information belongs into NOMAD_HTTP_AUTH", url.text());
+                          "invalid address '{}': put the user name and password in NOMAD_HTTP_AUTH instead",
+                          url.text());
     return Address{url.origin(), ""};
 }
 
@@ -244,7 +245,7 @@ Result<HttpReply> Client::ask(std::string method, std::string_view path, const Q
 Status Client::get_message(std::string_view path, google::protobuf::Message& out, const QueryParams& query) {
     DROVER_TRY(auto reply, get(path, query));
     if (trim(reply.body) == "null") return {};  // there is none: a job without a deployment
-    return model::json::decode(reply.body, out).context("failed to decode the server's answer");
+    return model::json::decode(reply.body, out).context("failed to decode the server's response");
 }
 
 Status Client::put_message(std::string_view path, const google::protobuf::Message& in,
@@ -253,7 +254,7 @@ Status Client::put_message(std::string_view path, const google::protobuf::Messag
     encode.view = model::json::View::Api;
     DROVER_TRY(auto reply, put(path, model::json::encode(in, encode), query));
     if (trim(reply.body).empty()) return {};
-    return model::json::decode(reply.body, out).context("failed to decode the server's answer");
+    return model::json::decode(reply.body, out).context("failed to decode the server's response");
 }
 
 Status Client::stream(std::string_view path, const QueryParams& query,

@@ -74,7 +74,7 @@ Result<void> ExecCall::State::handshake(Client& client, const std::string& targe
         ws.next_layer().close();
         io.restart();
         io.run();  // the handler refers to this frame
-        return make_error(Code::DeadlineExceeded, "no answer to the request for exec");
+        return make_error(Code::DeadlineExceeded, "no response to the exec request");
     }
     io.restart();
     if (!*done) return {};
@@ -168,8 +168,9 @@ void ExecCall::State::read() {
                 Code::Unknown, "{}",
                 std::string_view(self->ws.reason().reason.data(), self->ws.reason().reason.size())));
         if (error)
-            return self->end(make_error(
-                Code::Unavailable, "the connection was lost before the exit code came: {}", error.message()));
+            return self->end(make_error(Code::Unavailable,
+                                        "the connection was lost before the exit code was received: {}",
+                                        error.message()));
         auto output = decode_exec_output(beast::buffers_to_string(self->buffer.data()));
         self->buffer.consume(self->buffer.size());
         if (!output) return self->end(std::move(output).error());

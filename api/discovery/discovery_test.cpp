@@ -126,7 +126,7 @@ TEST_F(DiscoveryTest, ExplainsUnsupportedEndpoints) {
     serve();
     EXPECT_HAS(get("/v1/kv/a/b"), "HTTP/1.1 501 ");
     EXPECT_HAS(get("/v1/kv/a/b"), "no key-value store");
-    EXPECT_HAS(ask("PUT", "/v1/agent/service/register"), "registered by the jobs");
+    EXPECT_HAS(ask("PUT", "/v1/agent/service/register"), "only jobs can register services");
     EXPECT_HAS(get("/v1/coordinate/nodes"), "HTTP/1.1 501 ");
     EXPECT_HAS(get("/"), "HTTP/1.1 404 ");
 }

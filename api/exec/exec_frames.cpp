@@ -17,7 +17,7 @@ Error wrong(std::string_view what) {
 Result<model::Value> parse_object(std::string_view json) {
     auto value = model::json::parse_value(json);
     if (!value) return wrong(value.error().message());
-    if (!value->has_map_value()) return wrong("an object is expected");
+    if (!value->has_map_value()) return wrong("expected an object");
     return std::move(*value);
 }
 
@@ -27,14 +27,14 @@ Result<const Fields*> object_at(const Fields& fields, const std::string& name) {
     if (it == fields.end() || it->second.kind_case() == model::Value::KIND_NOT_SET ||
         it->second.has_null_value())
         return nullptr;
-    if (!it->second.has_map_value()) return wrong(fmt::format("\"{}\": an object is expected", name));
+    if (!it->second.has_map_value()) return wrong(fmt::format("\"{}\": expected an object", name));
     return &it->second.map_value().fields();
 }
 
 Result<bool> bool_at(const Fields& fields, const std::string& name) {
     auto it = fields.find(name);
     if (it == fields.end()) return false;
-    if (!it->second.has_bool_value()) return wrong(fmt::format("\"{}\": true or false is expected", name));
+    if (!it->second.has_bool_value()) return wrong(fmt::format("\"{}\": expected true or false", name));
     return it->second.bool_value();
 }
 
@@ -42,7 +42,7 @@ Result<int> int_at(const Fields& fields, const std::string& name) {
     auto it = fields.find(name);
     if (it == fields.end()) return 0;
     if (!it->second.has_int_value() || std::abs(it->second.int_value()) > INT32_MAX)
-        return wrong(fmt::format("\"{}\": a number is expected", name));
+        return wrong(fmt::format("\"{}\": expected a number", name));
     return static_cast<int>(it->second.int_value());
 }
 
@@ -55,7 +55,7 @@ Status read_bytes(const Fields& fields, const std::string& name, std::string& by
     if (data == part->end() || data->second.has_null_value()) return {};
     auto decoded =
         data->second.has_string_value() ? base64_decode(data->second.string_value()) : std::nullopt;
-    if (!decoded) return wrong(fmt::format("\"{}\".\"data\": base64 text is expected", name));
+    if (!decoded) return wrong(fmt::format("\"{}\".\"data\": expected a base64 string", name));
     bytes = std::move(*decoded);
     return {};
 }
@@ -99,7 +99,7 @@ Result<ports::ExecInput> decode_exec_input(std::string_view json) {
         DROVER_TRY(window.rows, int_at(*size, "height"));
         DROVER_TRY(window.columns, int_at(*size, "width"));
         if (window.rows < 0 || window.columns < 0 || window.rows > UINT16_MAX || window.columns > UINT16_MAX)
-            return wrong("\"tty_size\": height and width of 0 to 65535 are expected");
+            return wrong("\"tty_size\": expected a height and width from 0 to 65535");
         input.size = window;
     }
     return input;
@@ -132,7 +132,7 @@ Result<std::string> decode_exec_handshake(std::string_view json) {
     // It becomes a header, also of a request to another agent.
     if (!token->second.has_string_value() ||
         !std::all_of(text.begin(), text.end(), [](char each) { return each > ' ' && each <= '~'; }))
-        return wrong("\"auth_token\": a token is expected");
+        return wrong("\"auth_token\": expected a token");
     return text;
 }
 
@@ -143,7 +143,7 @@ Result<HandshakeFrame> read_handshake_frame(std::string_view bytes) {
     if (bytes.size() < 2) return HandshakeFrame{2 - bytes.size(), ""};
     if ((byte(0) != kLast + kText && byte(0) != kLast + kBinary) || byte(1) < kMasked ||
         byte(1) > kMasked + kTwoMore)
-        return wrong("the handshake is expected first, in one frame of less than 64 KiB");
+        return wrong("expected the handshake first, in one frame of less than 64 KiB");
     const bool is_long = byte(1) == kMasked + kTwoMore;
     const size_t mask = is_long ? 4 : 2, head = mask + kMaskBytes;
     if (bytes.size() < head) return HandshakeFrame{head - bytes.size(), ""};

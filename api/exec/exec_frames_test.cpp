@@ -49,16 +49,16 @@ TEST(ExecFrames, WhatIsNoneIsRefusedWithThePlace) {
         auto input = decode_exec_input(text);
         return input ? std::string("accepted") : input.error().message();
     };
-    EXPECT_EQ(error("[]"), "malformed exec message: an object is expected");
-    EXPECT_EQ(error(R"({"stdin":3})"), "malformed exec message: \"stdin\": an object is expected");
+    EXPECT_EQ(error("[]"), "malformed exec message: expected an object");
+    EXPECT_EQ(error(R"({"stdin":3})"), "malformed exec message: \"stdin\": expected an object");
     EXPECT_EQ(error(R"({"stdin":{"data":"%"}})"),
-              "malformed exec message: \"stdin\".\"data\": base64 text is expected");
+              "malformed exec message: \"stdin\".\"data\": expected a base64 string");
     EXPECT_EQ(error(R"({"stdin":{"close":"yes"}})"),
-              "malformed exec message: \"close\": true or false is expected");
+              "malformed exec message: \"close\": expected true or false");
     EXPECT_EQ(error(R"({"tty_size":{"height":-1,"width":2}})"),
-              "malformed exec message: \"tty_size\": height and width of 0 to 65535 are expected");
+              "malformed exec message: \"tty_size\": expected a height and width from 0 to 65535");
     EXPECT_EQ(error(R"({"tty_size":{"height":"a"}})"),
-              "malformed exec message: \"height\": a number is expected");
+              "malformed exec message: \"height\": expected a number");
     EXPECT_NE(error("{").find("malformed exec message"), std::string::npos);
 }
 

@@ -110,14 +110,14 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         if (!ended_) return;
         std::array<int, 2> ends{};
         if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends.data()) != 0)
-            return refuse(500, Error::from_errno("make a socket pair").message());
+            return refuse(500, Error::from_errno("create a socket pair").message());
         near_.emplace(timer_->get_executor(), Connection(Socket(UniqueFd(ends[0]), nullptr)));
         handler_ = handler;
         handler->start(Stream(timer_->get_executor(), Connection(Socket(UniqueFd(ends[1]), nullptr))), "",
                        [self = shared_from_this()] { self->handler_.reset(); });
         asio::async_read_until(*near_, asio::dynamic_buffer(response_, kHeaderBytesMax), "\r\n\r\n",
                                [self = shared_from_this()](error_code error, size_t head) {
-                                   error ? self->refuse(500, "the node has not answered")
+                                   error ? self->refuse(500, "the node did not respond")
                                          : self->on_response(head);
                                });
     }
@@ -132,9 +132,9 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         if (status != 101)
             return refuse(static_cast<int>(status), response_.size() > head
                                                         ? response_.substr(head)
-                                                        : fmt::format("the node answers {}", status));
+                                                        : fmt::format("the node returned status {}", status));
         UniqueFd near(::fcntl(near_->fd(), F_DUPFD_CLOEXEC, 0));
-        if (!near.valid()) return refuse(500, Error::from_errno("keep the socket pair").message());
+        if (!near.valid()) return refuse(500, Error::from_errno("duplicate the socket").message());
         near_.reset();
         timer_->cancel();
         auto client = std::move(ws_->next_layer());

@@ -127,8 +127,8 @@ void ExecSocket::read_client() {
         self->reading_ = false;
         if (!self->ended_) return;
         if (error == websocket::error::message_too_big)
-            return self->refuse(make_error(Code::InvalidArgument, "an exec message has at most {} bytes",
-                                           kExecFrameBytesMax));
+            return self->refuse(make_error(
+                Code::InvalidArgument, "the exec message exceeds the limit of {} bytes", kExecFrameBytesMax));
         if (error) return self->end();
         auto text = beast::buffers_to_string(self->buffer_.data());
         self->buffer_.consume(self->buffer_.size());
@@ -253,7 +253,8 @@ void ExecSocket::end() {
 void serve_exec(const ExchangePtr& exchange, bool tty, OpenExec open) {
     const auto& request = exchange->request;
     if (!request.wants_websocket() || request.header("sec-websocket-key").empty())
-        return exchange->fail(400, "exec is a WebSocket: a request with Upgrade: websocket is expected");
+        return exchange->fail(400,
+                              "this endpoint requires a WebSocket: expected the header Upgrade: websocket");
     bool handshake = false;
     if (auto text = request.param_or("ws_handshake", ""); !text.empty())
         handshake = parse_bool(text).value_or(false);

@@ -243,7 +243,8 @@ TEST_F(ExecSocketTest, AStoppingServerEndsTheSession) {
     server_->stop();
     EXPECT_TRUE(program_->wait_for([&] { return program_->cancelled; }));
     loop.join();
-    EXPECT_NE(error.find("the connection was lost before the exit code came"), std::string::npos) << error;
+    EXPECT_NE(error.find("the connection was lost before the exit code was received"), std::string::npos)
+        << error;
 }
 
 TEST_F(ExecSocketTest, AnAgentWithoutTheAllocationPassesItOn) {

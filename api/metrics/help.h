@@ -12,7 +12,7 @@ inline constexpr std::pair<std::string_view, std::string_view> kMetricHelp[] = {
     {"agent.tls.cert.expiration", "Seconds until the agent's certificate expires."},
     {"agent.tls.", "Remaining seconds at which expiry warnings begin."},
     {"client.allocated.", "Capacity reserved by allocations, in MHz or MB."},
-    {"client.allocations.blocked", "Allocations that wait for those that they replace or preempt."},
+    {"client.allocations.blocked", "Allocations waiting for the allocations that they replace or preempt."},
     {"client.allocations.migrating", "Allocations that wait for a previous allocation's disk."},
     {"client.allocations.", "Allocations on the node with this status."},
     {"client.allocs.cpu.allocated", "CPU reserved for the task, in MHz."},

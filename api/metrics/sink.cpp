@@ -63,7 +63,7 @@ void MetricsSink::send(std::string lines) {
         connection_ = {};
         if (mono_now() < quiet_until_) return;
         quiet_until_ = mono_now() + kMetricsWarningNs;
-        log::warn("agent.telemetry", "metrics are dropped until their server is reachable",
+        log::warn("agent.telemetry", "dropping metrics until the metrics server is reachable",
                   {{"address", address_}, {"error", sent.error().message()}});
     });
 }

@@ -28,7 +28,7 @@ void put_policy(const ExchangePtr& exchange) {
     if (!read_body(exchange, *request.mutable_policy())) return;
     if (request.policy().name() != exchange->args[0])
         return exchange->fail(400,
-                              fmt::format("ACL policy name \"{}\" does not match that of the path, \"{}\"",
+                              fmt::format("ACL policy name \"{}\" does not match \"{}\" in the request path",
                                           request.policy().name(), exchange->args[0]));
     read_write(exchange, *request.mutable_write());
     call_acl<cluster::WriteMeta>(exchange, "Access.PutPolicy", std::move(request), answer_done);
@@ -50,7 +50,7 @@ void put_token(const ExchangePtr& exchange) {
     cluster::PutTokenRequest request;
     if (!read_body(exchange, *request.mutable_token())) return;
     if (!exchange->args.empty() && request.token().accessor_id() != exchange->args[0])
-        return exchange->fail(400, "Token accessor ID does not match that of the path");
+        return exchange->fail(400, "Token accessor ID does not match the request path");
     read_write(exchange, *request.mutable_write());
     write_acl(exchange, "Access.PutToken", std::move(request), &cluster::TokenResponse::token);
 }
@@ -59,7 +59,7 @@ void put_role(const ExchangePtr& exchange) {
     cluster::PutRoleRequest request;
     if (!read_body(exchange, *request.mutable_role())) return;
     if (!exchange->args.empty() && request.role().id() != exchange->args[0])
-        return exchange->fail(400, "ACL role ID does not match that of the path");
+        return exchange->fail(400, "ACL role ID does not match the request path");
     read_write(exchange, *request.mutable_write());
     write_acl(exchange, "Access.PutRole", std::move(request), &cluster::RoleResponse::role);
 }

@@ -74,7 +74,7 @@ void health(const ExchangePtr& exchange) {
     auto type = exchange->request.param_or("type", "");
     if (!type.empty() && type != "client" && type != "server")
         return exchange->fail(400,
-                              fmt::format("invalid type \"{}\": \"client\" or \"server\" is expected", type));
+                              fmt::format("invalid type \"{}\": expected \"client\" or \"server\"", type));
     model::AgentHealthResponse response;
     if (exchange->services.options.agent.health) exchange->services.options.agent.health(response);
     bool ok = true;
@@ -121,7 +121,7 @@ void set_servers(const ExchangePtr& exchange) {
 }
 
 void run_hook(const ExchangePtr& exchange, const std::function<Status()>& hook) {
-    if (!hook) return exchange->fail(501, "not possible with this agent");
+    if (!hook) return exchange->fail(501, "this agent does not support the operation");
     exchange->run_blocking([exchange, &hook] {
         if (auto status = hook(); !status) return exchange->fail(500, status.error().message());
         exchange->reply_empty();
@@ -138,8 +138,9 @@ void shut_down_node(const ExchangePtr& exchange) {
 ports::MembersPort* members_port(const ExchangePtr& exchange) {
     auto* members = exchange->services.options.members;
     if (!members)
-        exchange->fail(
-            501, "no server runs in this agent, or its gossip port was taken: ask the agent of a server");
+        exchange->fail(501,
+                       "this agent is not a server, or its gossip port was already in use: send the request "
+                       "to a server");
     return members;
 }
 
@@ -178,7 +179,7 @@ void gossip_keys(const ExchangePtr& exchange) {
         const auto& fields = body ? body->map_value().fields() : model::MapValue::default_instance().fields();
         if (const auto found = fields.find("Key"); found != fields.end()) key = found->second.string_value();
         if (key.empty())
-            return exchange->fail(400, "the body has no \"Key\": base64 of 16, 24 or 32 bytes is expected");
+            return exchange->fail(400, "the body has no \"Key\": expected 16, 24 or 32 bytes in base64");
     }
     exchange->run_blocking([exchange, members, action, key] {
         const auto done = members->keyring(action, key);

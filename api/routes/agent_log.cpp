@@ -81,8 +81,9 @@ void stream_new_lines(const ExchangePtr& exchange, log::Level level, log::LineSt
         queue->wake.wait_for(lock, kLogHeartbeat, [&] { return queue->ended || !queue->lines.empty(); });
         std::string data;
         if (auto lost = std::exchange(queue->dropped, 0))
-            data = log::format_log_line(style.format, log::Level::Warn, "http",
-                                        "lines were dropped, the reader is too slow", {{"lines", lost}});
+            data =
+                log::format_log_line(style.format, log::Level::Warn, "http",
+                                     "lines were dropped because the reader is too slow", {{"lines", lost}});
         for (const auto& line : std::exchange(queue->lines, {})) data += line;
         lock.unlock();
         open = response.send(std::move(data));
@@ -187,7 +188,7 @@ void export_own_log(const ExchangePtr& exchange) {
     if (age < 0)
         return exchange->fail(400, fmt::format("logs_since is {:?}, expected a duration such as 2h", since));
     if (on_disk != unit.empty())
-        return exchange->fail(400, "exactly one of -on-disk and -service-name is expected");
+        return exchange->fail(400, "expected exactly one of -on-disk and -service-name");
     if (on_disk && follow) return exchange->fail(400, "the log file cannot be followed: use `monitor`");
     if (on_disk) return exchange->run_stream([exchange, plain] { export_log_file(exchange, plain); });
     if (!is_agent_unit(unit))

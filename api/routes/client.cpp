@@ -109,7 +109,7 @@ void read_at(const ExchangePtr& exchange) {
     int64_t limit = -1;
     if (!need_path(exchange, path)) return;
     if (!exchange->request.param("offset"))
-        return exchange->fail(400, "error parsing offset: a number of bytes is expected");
+        return exchange->fail(400, "error parsing offset: expected a number of bytes");
     // 0 and less is no limit, as Nomad's clients have it.
     if (!read_int(exchange, "offset", offset) || !read_int(exchange, "limit", limit, INT64_MIN)) return;
     at_alloc(exchange, [path, offset, limit](const ExchangePtr& on, ports::NodePort& node) {
@@ -226,8 +226,8 @@ void pause_task(const ExchangePtr& exchange) {
     if (!read_body(exchange, body)) return;
     const auto& state = body.schedule_state();
     if (state != "pause" && state != "run" && state != "scheduled")
-        return exchange->fail(
-            400, fmt::format("ScheduleState is {:?}: pause, run or scheduled is expected", state));
+        return exchange->fail(400,
+                              fmt::format("ScheduleState is {:?}: expected pause, run or scheduled", state));
     const auto paused = state == "scheduled" ? std::nullopt : std::optional(state == "pause");
     at_alloc(exchange, [task = body.task(), paused](const ExchangePtr& on, ports::NodePort& node) {
         answer_status(on, node.pause_task(on->args[0], task, paused));
@@ -276,7 +276,7 @@ void at_node(const ExchangePtr& exchange, Local local, const std::string& id_in_
     auto id = exchange->request.param_or("node_id", id_in_body);
     if (node && (id.empty() || id == node->node_id()))
         return exchange->run_blocking([exchange, node, local] { local(exchange, *node); });
-    if (id.empty()) return exchange->fail(400, "client is not enabled on this agent: a node_id is needed");
+    if (id.empty()) return exchange->fail(400, "client is not enabled on this agent: specify a node_id");
     forward_to_node(exchange, id);
 }
 
@@ -348,7 +348,7 @@ void plugins(const ExchangePtr& exchange) {
     if (type == "csi") return list_csi_plugins(exchange);
     if (!type.empty() && type != "driver" && type != "device")
         return exchange->fail(
-            400, fmt::format("unknown plugin type \"{}\": csi, driver or device is expected", type));
+            400, fmt::format("unknown plugin type \"{}\": expected csi, driver or device", type));
     const bool none = !exchange->services.options.node && exchange->request.param_or("node_id", "").empty();
     if (none) return exchange->reply_json(R"({"Drivers":{},"Plugins":[]})");
     at_node(exchange,

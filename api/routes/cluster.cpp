@@ -89,8 +89,7 @@ void set_scheduler_config(const ExchangePtr& exchange) {
     const auto& algorithm = request.config().scheduler_algorithm();
     if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         return exchange->fail(
-            400,
-            fmt::format("invalid scheduler algorithm: \"{}\" (binpack or spread is expected)", algorithm));
+            400, fmt::format("invalid scheduler algorithm: \"{}\" (expected binpack or spread)", algorithm));
     if (auto cas = exchange->request.param("cas")) {
         auto index = parse_uint(*cas);
         if (!index)

@@ -17,7 +17,8 @@ bool read_csi_secrets(const ExchangePtr& exchange, google::protobuf::Map<std::st
     for (const auto& pair : split(header, ',')) {
         const auto equals = pair.find('=');
         if (equals == pair.npos)
-            return exchange->fail(400, "X-Nomad-CSI-Secrets: name=value,... is expected"), false;
+            return exchange->fail(400, "X-Nomad-CSI-Secrets: expected comma-separated name=value pairs"),
+                   false;
         out[pair.substr(0, equals)] = pair.substr(equals + 1);
     }
     return true;

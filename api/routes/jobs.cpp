@@ -33,7 +33,7 @@ void job_statuses(const ExchangePtr& exchange) {
         if (!read_body(exchange, request)) return;
         if (request.jobs().empty())
             return exchange->fail(400,
-                                  R"(no jobs in request: {"Jobs": [{"ID": "web"}]} or no body is expected)");
+                                  R"(no jobs in request: expected {"Jobs": [{"ID": "web"}]} or no body)");
     }
     bool children = false;
     auto& query = *request.mutable_query();
@@ -72,7 +72,7 @@ void versions(const ExchangePtr& exchange) {
     const auto base_text = exchange->request.param_or("diff_version", "");
     const auto base = parse_uint(base_text);
     if (!base_text.empty() && !base)
-        return exchange->fail(400, fmt::format("diff_version \"{}\": a number is expected", base_text));
+        return exchange->fail(400, fmt::format("invalid diff_version \"{}\": expected a number", base_text));
     request.set_job_id(exchange->args[0]);
     request.set_diffs(diffs);
     if (base) request.set_diff_version(*base);
@@ -133,7 +133,7 @@ void submission(const ExchangePtr& exchange) {
     cluster::JobSubmissionRequest request;
     auto version = parse_uint(exchange->request.param_or("version", ""));
     if (!version)
-        return exchange->fail(400, "Unable to parse job version parameter \"version\": a number is expected");
+        return exchange->fail(400, "Unable to parse job version parameter \"version\": expected a number");
     if (!read_query(exchange, *request.mutable_query())) return;
     request.set_job_id(exchange->args[0]);
     request.set_version(*version);

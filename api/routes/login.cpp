@@ -11,7 +11,7 @@ void put_auth_method(const ExchangePtr& exchange) {
     cluster::PutAuthMethodRequest request;
     if (!read_body(exchange, *request.mutable_method())) return;
     if (!exchange->args.empty() && request.method().name() != exchange->args[0])
-        return exchange->fail(400, "ACL auth method name does not match that of the path");
+        return exchange->fail(400, "ACL auth method name does not match the request path");
     read_write(exchange, *request.mutable_write());
     write_acl(exchange, "Login.PutAuthMethod", std::move(request), &cluster::AuthMethodResponse::method);
 }
@@ -20,7 +20,7 @@ void put_binding_rule(const ExchangePtr& exchange) {
     cluster::PutBindingRuleRequest request;
     if (!read_body(exchange, *request.mutable_rule())) return;
     if (!exchange->args.empty() && request.rule().id() != exchange->args[0])
-        return exchange->fail(400, "ACL binding rule ID does not match that of the path");
+        return exchange->fail(400, "ACL binding rule ID does not match the request path");
     read_write(exchange, *request.mutable_write());
     write_acl(exchange, "Login.PutBindingRule", std::move(request), &cluster::BindingRuleResponse::rule);
 }

@@ -73,8 +73,10 @@ void register_everywhere(const ExchangePtr& exchange, cluster::JobRegisterReques
             const std::vector<std::string> names(known.names().begin(), known.names().end());
             for (const auto& region : request.job().multiregion().regions())
                 if (std::ranges::find(names, region.name()) == names.end())
-                    return on->fail(400, fmt::format("the multiregion block names region {:?}; there are: {}",
-                                                     region.name(), join(names, ", ")));
+                    return on->fail(
+                        400,
+                        fmt::format("the multiregion block names an unknown region {:?} (known regions: {})",
+                                    region.name(), join(names, ", ")));
             using Registering = RegionFanout<cluster::JobRegisterResponse, cluster::JobRegisterRequest>;
             std::make_shared<Registering>(on, "Job.Register", request, request.job())->call_region(0);
         });

@@ -30,8 +30,8 @@ void get_named(const ExchangePtr& exchange, std::string_view method, std::string
 // Checks that the name in the body matches the one in the path, if any.
 bool check_path_name(const ExchangePtr& exchange, const std::string& name) {
     if (exchange->args.empty() || exchange->args[0] == name) return true;
-    exchange->fail(
-        400, fmt::format("the name \"{}\" does not match that of the path, \"{}\"", name, exchange->args[0]));
+    exchange->fail(400, fmt::format("the name \"{}\" does not match \"{}\" in the request path", name,
+                                    exchange->args[0]));
     return false;
 }
 

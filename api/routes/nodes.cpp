@@ -80,9 +80,8 @@ void eligibility(const ExchangePtr& exchange) {
         return exchange->fail(400, "Node ID does not match");
     if (request.eligibility() != "eligible" && request.eligibility() != "ineligible")
         return exchange->fail(
-            400,
-            fmt::format("invalid scheduling eligibility \"{}\": \"eligible\" or \"ineligible\" is expected",
-                        request.eligibility()));
+            400, fmt::format("invalid scheduling eligibility \"{}\": expected \"eligible\" or \"ineligible\"",
+                             request.eligibility()));
     read_write(exchange, *request.mutable_write());
     request.set_node_id(exchange->args[0]);
     ask<cluster::NodeUpdateResponse>(exchange, "Node.UpdateEligibility", std::move(request), answer_json);

@@ -46,8 +46,10 @@ void send_on(const ExchangePtr& exchange, const std::string& address, bool tls) 
         const auto& how = exchange->services.options.agents_tls;
         if (!how)
             return exchange->fail(
-                500, fmt::format("the agent at {} speaks TLS, and this one has no certificate (tls {{ }})",
-                                 address));
+                500,
+                fmt::format(
+                    "the agent at {} uses TLS, but this agent has no certificate: configure its tls block",
+                    address));
         options.tls = how(exchange->request.param_or("region", ""));
     }
     options.connect_timeout_ms = tls ? 5'000 : 3'000;  // a handshake goes to and fro more often
@@ -83,7 +85,7 @@ void forward(const ExchangePtr& exchange, cluster::JudgeRequest request, std::st
             if (is_own || !on->request.header(kForwarded).empty())
                 return on->fail(404,
                                 on->args.empty()
-                                    ? fmt::format("node \"{}\" is not the one of this agent", found.node_id())
+                                    ? fmt::format("node \"{}\" is not this agent's node", found.node_id())
                                     : fmt::format("unknown allocation ID \"{}\"", on->args.back()));
             const auto& address = found.http_address();
             if (address.empty()) return on->fail(404, fmt::format("No path to node \"{}\"", found.node_id()));
@@ -125,7 +127,7 @@ void route_to_agent(const ExchangePtr& exchange, void (*local)(const ExchangePtr
     const auto node_id = exchange->request.param_or("node_id", "");
     const auto server_id = exchange->request.param_or("server_id", "");
     if (!node_id.empty() && !server_id.empty())
-        return exchange->fail(400, "node_id and server_id were given: one of them is expected");
+        return exchange->fail(400, "specify either node_id or server_id, not both");
     if (!server_id.empty()) return route_to_server(exchange, server_id, local);
     const auto* node = exchange->services.options.node;
     if (node_id.empty() || (node && node->node_id() == node_id)) return local(exchange);

@@ -60,7 +60,7 @@ bool read_check_index(const ExchangePtr& exchange, VariableWriteRequest& request
     if (index)
         request.set_check_index(*index);
     else
-        exchange->fail(400, fmt::format("cas \"{}\": a modify index is expected", *text));
+        exchange->fail(400, fmt::format("invalid cas \"{}\": expected a modify index", *text));
     return index.has_value();
 }
 
@@ -139,8 +139,8 @@ void rotate_keys(const ExchangePtr& exchange) {
     if (const auto text = exchange->request.param("publish_time")) {
         const auto time = parse_int(*text);
         if (!time || *time < 0)
-            return exchange->fail(400,
-                                  fmt::format("publish_time \"{}\": unix nanoseconds are expected", *text));
+            return exchange->fail(
+                400, fmt::format("invalid publish_time \"{}\": expected a Unix time in nanoseconds", *text));
         request.set_publish_time(*time);
     }
     ask<cluster::KeyringRotateResponse>(

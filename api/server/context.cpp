@@ -47,7 +47,7 @@ bool read_query(const ExchangePtr& exchange, cluster::QueryOptions& query) {
     if (!read_flag(exchange, "stale", stale) || !read_flag(exchange, "consistent", consistent) ||
         !read_flag(exchange, "reverse", reverse))
         return false;
-    if (stale && consistent) return bad(exchange, "stale and consistent exclude one another");
+    if (stale && consistent) return bad(exchange, "stale and consistent are mutually exclusive");
     query.set_allow_stale(stale);
     query.set_consistent(consistent);
     query.set_reverse(reverse);

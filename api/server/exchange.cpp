@@ -14,8 +14,8 @@ Response not_written() {
     response.status = 503;
     response.content_type = "text/plain; charset=utf-8";
     response.body =
-        "the audit trail cannot be written, and nothing is done or told without it; this agent's log says "
-        "why";
+        "the audit trail cannot be written, so this agent refuses requests and withholds responses; see its "
+        "log for the cause";
     return response;
 }
 
@@ -39,7 +39,7 @@ Exchange::Exchange(Request request_in, Services& services_in, std::shared_ptr<Ex
 }
 
 Exchange::~Exchange() {
-    fail(500, "the request was given up");
+    fail(500, "the request was aborted");
     timer_.reset();
     sink_.reset();
     std::lock_guard lock(services.mutex);

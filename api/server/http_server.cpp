@@ -45,7 +45,7 @@ Result<BindAddress> parse_bind(const std::string& text) {
         std::string path = text.substr(7);
         if (path.empty() || path.size() >= sizeof(sockaddr_un::sun_path))
             return make_error(Code::InvalidArgument,
-                              "HTTP address \"{}\": a socket path of 1 to {} bytes is expected", text,
+                              "HTTP address \"{}\": expected a socket path of 1 to {} bytes", text,
                               sizeof(sockaddr_un::sun_path) - 1);
         return BindAddress{asio::local::stream_protocol::endpoint(path), path};
     }
@@ -61,7 +61,7 @@ Result<BindAddress> parse_bind(const std::string& text) {
     }
     if (!port || *port > 65535 || error)
         return make_error(Code::InvalidArgument,
-                          "HTTP address \"{}\": host:port, [IPv6]:port or unix:///path is expected", text);
+                          "HTTP address \"{}\": expected host:port, [IPv6]:port or unix:///path", text);
     return BindAddress{tcp::endpoint(ip, static_cast<uint16_t>(*port)), ""};
 }
 
@@ -275,17 +275,14 @@ void HttpServer::Impl::on_connection(UniqueFd fd, const std::string& task) {
 std::string HttpServer::Impl::too_many(const std::string& client) const {
     const auto& limits = services_->options.limits;
     if (const auto all = sessions_.size() - told_; all >= static_cast<size_t>(limits.connections_max))
-        return fmt::format("{} connections are open, which is all that this agent takes: try again later\n",
-                           all);
+        return fmt::format("this agent has reached its connection limit ({} open): try again later\n", all);
     const auto own = per_client_.find(client);
     if (client == kUnixPeer || limits.connections_per_client_max == 0 || own == per_client_.end() ||
         own->second < limits.connections_per_client_max)
         return "";
     return fmt::format(
-        "{} has {} connections open, limits.http_max_conns_per_client allows no more: close some, or use one "
-        "for "
-        "several requests\n",
-        client, own->second);
+        "{} has reached limits.http_max_conns_per_client ({} open): close or reuse connections\n", client,
+        own->second);
 }
 
 void HttpServer::Impl::forget(const SessionHandle* session, const std::string& client) {
@@ -333,7 +330,7 @@ void HttpServer::Impl::stop() {
         constexpr std::chrono::seconds kGrace{30};
         if (!services_->changed.wait_for(
                 lock, kGrace, [this] { return services_->connections == 0 && services_->exchanges == 0; }))
-            log::error("http", "requests did not end when cancelled",
+            log::error("http", "requests are still running after cancellation",
                        {{"connections", services_->connections.load()}, {"requests", services_->exchanges}});
         lock.unlock();
         services_->readers.stop(ThreadPool::Queued::Drop);

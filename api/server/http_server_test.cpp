@@ -314,7 +314,7 @@ TEST_F(HttpServerTest, StopEndsBlockingQueriesAndStreams) {
     const int tap = log::add_tap(log::Level::Error, [&](std::string_view line) { errors += line; });
     server_->stop();
     log::remove_tap(tap);
-    EXPECT_EQ(errors.find("did not end"), std::string::npos) << errors;
+    EXPECT_EQ(errors.find("still running after cancellation"), std::string::npos) << errors;
     EXPECT_TRUE(cluster_.wait_for_cancels(1));
     EXPECT_TRUE(node_.stream_ended);
     const auto last_word = blocked.receive();
@@ -356,8 +356,7 @@ TEST_F(HttpServerTest, ConnectionsPerClientAreLimited) {
     Wire c(server_->port());
     const std::string refused = c.receive();
     EXPECT_HAS(refused, "HTTP/1.1 429 Too Many Requests");
-    EXPECT_HAS(refused,
-               "\r\n\r\n127.0.0.1 has 2 connections open, limits.http_max_conns_per_client allows no more");
+    EXPECT_HAS(refused, "\r\n\r\n127.0.0.1 has reached limits.http_max_conns_per_client (2 open)");
     a.close();
     // The place is free again as soon as the server has noticed.
     std::string answer;
@@ -375,7 +374,7 @@ TEST_F(HttpServerTest, ConnectionsOfAllClientsAreLimited) {
     a.send("GET /v1/regions HTTP/1.1\r\n\r\n");
     EXPECT_HAS(a.receive("global\"]"), "200 OK");
     EXPECT_HAS(Wire(server_->port()).receive(),
-               "\r\n\r\n1 connections are open, which is all that this agent takes");
+               "\r\n\r\nthis agent has reached its connection limit (1 open)");
 }
 
 TEST_F(HttpServerTest, ZeroConnectionsPerClientIsNoLimit) {
@@ -427,7 +426,7 @@ TEST(Client, AddressesThatAreNone) {
     EXPECT_HAS(text("ftp://x"), "unsupported scheme");
     EXPECT_HAS(text("http://:80"), "host is missing");
     EXPECT_HAS(text("http://x:99999"), "invalid port");
-    EXPECT_HAS(text("localhost"), "a URL like");
+    EXPECT_HAS(text("localhost"), "expected a URL such as");
 }
 
 TEST(Client, RefusedConnectionsReadAsInGo) {

@@ -202,7 +202,7 @@ TEST_F(HttpServerTest, RateLimitedRequestsGet429) {
         last = get("/v1/jobs", "X-Nomad-Token: secret-of-a-script\r\n");
     EXPECT_HAS(last, "HTTP/1.1 429 Too Many Requests\r\n");
     EXPECT_HAS(last, "Retry-After: 1\r\n");
-    EXPECT_HAS(last, "more than 1 requests a second");
+    EXPECT_HAS(last, "exceeded the request rate limit of 1 per second");
     EXPECT_EQ(last.find("secret"), std::string::npos);
     EXPECT_HAS(get("/v1/jobs", "X-Nomad-Token: another\r\n"), "HTTP/1.1 200 ");
     EXPECT_HAS(get("/v1/jobs"), "HTTP/1.1 200 ");

@@ -30,8 +30,9 @@ std::string check_rate_limit(const Request& request, RateLimiter& rate_limiter, 
     const auto secret = request.header("x-nomad-token") + request.header("authorization");
     if (!by_address && (secret.empty() || rate_limiter.allows(secret, now_ns))) return "";
     return fmt::format(
-        "{} makes more than {} requests a second, and limits.http_max_requests_per_client allows no more",
-        by_address ? client : "the owner of this token", rate_limiter.per_second_max());
+        "{} exceeded the request rate limit of {} per second (limits.http_max_requests_per_client): try "
+        "again later",
+        by_address ? client : "this token", rate_limiter.per_second_max());
 }
 
 }  // namespace drover::api

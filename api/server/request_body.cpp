@@ -14,7 +14,7 @@ Result<UniqueFd> make_body_file(const std::string& dir) {
                                  "upload-XXXXXX");
     UniqueFd file(::mkostemp(path.data(), O_CLOEXEC));
     if (!file || ::unlink(path.c_str()) != 0)
-        return Error::from_errno(fmt::format("make the file {} for the request's body", path));
+        return Error::from_errno(fmt::format("create {} for the request body", path));
     return file;
 }
 

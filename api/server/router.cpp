@@ -257,7 +257,8 @@ void dispatch(const ExchangePtr& exchange) {
     }
     // A task has to say who asks, also for what is open to all, and where there is no access control.
     if (token_of(exchange->request).empty())
-        return exchange->fail(401, "a token is needed here, such as NOMAD_TOKEN of an identity block");
+        return exchange->fail(
+            401, "the Task API requires a token, such as the NOMAD_TOKEN that an identity block provides");
     cluster::JudgeRequest whoever;
     whoever.set_right("open");
     ask_about(exchange, exchange->request.param_or("region", ""), std::move(whoever),

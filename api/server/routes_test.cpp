@@ -132,7 +132,7 @@ TEST_F(HttpServerTest, WhatIsRefusedSaysWhy) {
     }
     const auto other = put("/v1/namespace/dev", R"({"Name":"prod"})");
     EXPECT_HAS(other, "HTTP/1.1 400 ");
-    EXPECT_HAS(other, "the name \"prod\" does not match that of the path, \"dev\"");
+    EXPECT_HAS(other, "the name \"prod\" does not match \"dev\" in the request path");
     const auto answer = put("/v1/jobs/parse", R"({"JobHCL":"job {"})");
     EXPECT_HAS(answer, "HTTP/1.1 400 ");
     EXPECT_HAS(answer, "\r\n\r\nFailed to parse job: input.hcl:1");

@@ -155,7 +155,7 @@ class Sink final : public ExchangeSink, public BodyStream, public std::enable_sh
         auto promise = std::make_shared<std::promise<error_code>>();
         session_->write_piece(std::move(bytes), [promise](error_code error) { promise->set_value(error); });
         if (auto error = promise->get_future().get())
-            return make_error(Code::Unavailable, "the client is gone: {}", error.message());
+            return make_error(Code::Unavailable, "the client disconnected: {}", error.message());
         return {};
     }
     void write(std::string bytes, std::function<void(bool taken)> done) override {
@@ -212,7 +212,7 @@ void Session::begin_tls() {
         if (result == Handshake::Established) return self->begin();
         if (result == Handshake::Refused) return self->linger();
         if (result == Handshake::Closed) return self->end();
-        self->refuse(400, "Client sent an HTTP request to an HTTPS server: https:// is expected");
+        self->refuse(400, "Client sent an HTTP request to an HTTPS server: use https://");
     });
 }
 

@@ -120,7 +120,7 @@ int acl_policy_apply(Invocation& in) {
     policy.set_rules(std::move(*rules));
     const auto jobs = in.list("job");
     if (jobs.size() != 1 && (in.given("group") || in.given("task")))
-        return usage_error(in, "-group and -task need one -job");
+        return usage_error(in, "-group and -task require exactly one -job");
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto& job_namespace = client->options().namespace_name;

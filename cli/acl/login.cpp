@@ -23,10 +23,10 @@ Result<model::ACLAuthMethodListStub> choose_method(const Invocation& in, api::Cl
     std::vector<std::string> known;
     for (const auto& method : methods) known.push_back(fmt::format("{} ({})", method.name(), method.type()));
     return make_error(Code::NotFound, "{}; {}",
-                      name.empty() ? std::string("there is no default auth method: name one with -method")
+                      name.empty() ? std::string("there is no default auth method: specify one with -method")
                                    : fmt::format("there is no auth method \"{}\"{}", name,
                                                  type.empty() ? "" : " of type " + type),
-                      known.empty() ? "there are none" : "known: " + join(known, ", "));
+                      known.empty() ? "no auth methods are configured" : "known: " + join(known, ", "));
 }
 
 Result<model::ACLToken> login_by_jwt(const Invocation& in, api::Client& client, const std::string& method) {
@@ -74,7 +74,7 @@ int login(Invocation& in) {
     const bool jwt = method->type() == "JWT";
     if (jwt && in.text("login-token").empty())
         return usage_error(
-            in, "Auth method " + quoted(method->name()) + " takes a JWT: give it with -login-token");
+            in, "Auth method " + quoted(method->name()) + " requires a JWT: pass it with -login-token");
     const auto token =
         jwt ? login_by_jwt(in, *client, method->name()) : login_by_oidc(in, *client, method->name());
     if (!token) return fail(in, "Error logging in: {}", token.error().message());

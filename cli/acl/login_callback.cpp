@@ -90,7 +90,7 @@ Result<LoginCallback::Authorization> LoginCallback::wait_for_code(const std::str
             return Authorization{code, request.param_or("iss", "")};
         }
         respond(browser.get(), "200 OK", "The login was refused. See the terminal for details.\n");
-        return make_error(Code::PermissionDenied, "the provider refuses the login: {} {}",
+        return make_error(Code::PermissionDenied, "the provider refused the login: {} {}",
                           visible(request.param_or("error", "")),
                           visible(request.param_or("error_description", "")));
     }

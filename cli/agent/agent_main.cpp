@@ -139,7 +139,7 @@ Status reload(AgentProcess& process, const AgentFlags& flags, const AgentConfig&
     current.set_leave_on_terminate(fresh.leave_on_terminate());
     log::info("agent", "configuration reloaded", {{"files", join(files, ",")}});
     if (const auto keys = need_restart(current, fresh); !keys.empty())
-        log::warn("agent", "what was changed here is in force after a restart", {{"keys", join(keys, ",")}});
+        log::warn("agent", "some changes take effect only after a restart", {{"keys", join(keys, ",")}});
     return {};
 }
 
@@ -211,11 +211,13 @@ void stop_unless_again(AgentProcess& process, const sigset_t& waited, Streams& s
         const timespec time{left / kSecond, left % kSecond};
         const int again = ::sigtimedwait(&waited, nullptr, &time);
         if (!ends_tasks && !stopped && mono_now() >= asked_at + kWorkNs) {
-            streams.line("==> Work under way takes longer: it is left to the next agent");
+            streams.line("==> Exiting with operations in progress; the agent resumes them when it restarts");
             ::_exit(exit_code);
         }
         if ((again != SIGINT && again != SIGTERM) || mono_now() < asked_at + kSameNs) continue;
-        streams.line("==> Caught another signal: what has not ended yet is left to the next agent");
+        streams.line(
+            "==> Caught another signal, exiting now. The agent resumes unfinished operations when it "
+            "restarts");
         ::_exit(kExitError);
     }
     stopper.join();
@@ -273,10 +275,11 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     if (const auto warning = daemon::unused_servers_warning(settings.config); !warning.empty())
         log::warn("agent", warning);
     if (auto idle = jobspec::idle_keys(settings.config, flags.dev); !idle.empty())
-        log::warn("agent", "parts of the configuration do nothing in this version", {{"keys", join(idle, ",")}});
+        log::warn("agent", "some configuration keys have no effect in this version",
+                  {{"keys", join(idle, ",")}});
     if (flags.dev && settings.data_dir.empty()) {
         if (take_over_dev_dir(settings)) {
-            streams.line(fmt::format("==> Taking over {} of an agent that was killed; what it ran is ended",
+            streams.line(fmt::format("==> Reusing {} from an agent that was killed, and stopping its tasks",
                                      settings.data_dir));
         } else if (auto made = make_dev_dir(settings); !made) {
             return fail(made.error());

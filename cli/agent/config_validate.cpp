@@ -39,7 +39,7 @@ int config_validate(Invocation& in) {
     if (!findings.errors.empty())
         return fail(in, "{}\nConfiguration is invalid", join(findings.errors, "\n"));
     if (auto idle = jobspec::idle_keys(config, false); !idle.empty())
-        in.io.warn_line(fmt::format("These keys do nothing in this version: {}", join(idle, ", ")));
+        in.io.warn_line(fmt::format("These keys have no effect in this version: {}", join(idle, ", ")));
     in.io.line("Configuration is valid!");
     return kExitOk;
 }

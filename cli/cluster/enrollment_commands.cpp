@@ -206,7 +206,7 @@ std::vector<Command> enrollment_commands() {
          .synopsis = "Removes a server or client from the cluster",
          .usage = "[options] <id>",
          .description = "Revokes the machine's certificates and purges its node, so drain that first. A "
-                        "server also leaves Raft and gossip, and receives no further key.",
+                        "server also leaves Raft and gossip, and receives no new keys.",
          .args = one_argument("<id>"),
          .run = cluster_machine_remove},
         {.name = "cluster ca status",

@@ -53,7 +53,7 @@ void update_profile_after_join(const Invocation& in, const Profile& own, bool re
     if (const auto old = load_profile().value_or(std::nullopt); old && old->address == own.address)
         return save_local_profile(in, own);
     in.io.warn_line(
-        fmt::format("The CLI keeps its profile {}, which names another address.", profile_path()));
+        fmt::format("The CLI profile {} is for another address, and was not changed.", profile_path()));
 }
 
 void warn_of_overriding_variables(const Invocation& in) {

@@ -110,7 +110,8 @@ void check_client(const Host& host, Report& report) {
             report.problem(
                 Severity::Warning, "cgroups",
                 fmt::format("{} has settings that this host's cgroups lack: {}", file, join(settings, ", ")),
-                "Use the names of this cgroup version. Those of v2 include memory.max and cpu.weight.");
+                "Use the setting names of this host's cgroup version. For example, v2 has memory.max and "
+                "cpu.weight.");
     check_plugins(host, *probe, report);
     const auto oci = probe->drivers.find("oci");
     check_bridges(host, oci != probe->drivers.end() && oci->second.healthy, report);

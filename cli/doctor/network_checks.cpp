@@ -137,9 +137,9 @@ ServerResult probe_rpc(const std::string& address, const std::shared_ptr<ports::
     const auto leader = ask_servers<cluster::LeaderResponse>({address}, "Cluster.Leader", tls, region);
     if (!leader) return {leader.error().message(), says_removed(leader.error()) ? kRemovedMachineFix : fix};
     if (leader->address().empty())
-        return {"reachable, but it knows no leader",
-                "Run `drover doctor` on that server. If no server knows a leader, see "
-                "docs/operating/recovery.md."};
+        return {
+            "reachable, but it has no leader",
+            "Run `drover doctor` on that server. If no server has a leader, see docs/operating/recovery.md."};
     return {"reachable; the leader is " + leader->address(), ""};
 }
 

@@ -143,8 +143,8 @@ void check_device_group(const sdk::DeviceGroup& group, Report& report) {
 void check_plugin(const Host& host, const agent::PluginStatus& plugin, const PluginProbe& probe,
                   Report& report) {
     using agent::PluginState;
-    const auto text =
-        fmt::format("{}: {}", plugin.name, plugin.reason.empty() ? "no fingerprint in time" : plugin.reason);
+    const auto text = fmt::format(
+        "{}: {}", plugin.name, plugin.reason.empty() ? "timed out waiting for a fingerprint" : plugin.reason);
     if (plugin.state == PluginState::Healthy) {
         if (plugin.type == "device") return;
         if (const auto driver = probe.drivers.find(plugin.name);
@@ -178,7 +178,7 @@ void check_plugins(const Host& host, const PluginProbe& probe, Report& report) {
     const bool usable =
         std::ranges::any_of(probe.drivers, [](const auto& entry) { return entry.second.healthy; });
     if (!usable && host.root && probe.external_files.empty())
-        report.problem(Severity::Error, "drivers", "no driver is healthy, so this client can run no task",
+        report.problem(Severity::Error, "drivers", "no driver is healthy, so this client cannot run tasks",
                        "Fix or enable at least one driver.");
 }
 

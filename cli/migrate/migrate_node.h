@@ -13,7 +13,7 @@ inline std::vector<Command> migrate_node_commands() {
     const Flag config{"config", FlagKind::List,
                       "A configuration file or directory of the drover agent. Required."};
     const Flag data_dir{"data-dir", FlagKind::Text,
-                        "The drover agent's data_dir, if it gets that as a flag."};
+                        "The drover agent's data_dir, if it is not set in the configuration."};
     return {
         {.name = "migrate node",
          .synopsis = "Adopts the running tasks of a stopped Nomad client",
@@ -32,8 +32,8 @@ inline std::vector<Command> migrate_node_commands() {
          .usage = "[options]",
          .description =
              "Stops the tasks that drover has started itself, leaves the adopted ones running, and removes "
-             "drover's client state. The cluster must be on hold, and this node's agent stopped. Tells the "
-             "drover server at -address, and needs no token. Safe to interrupt and repeat.",
+             "drover's client state. The cluster must be on hold, and this node's agent stopped. Notifies "
+             "the drover server at -address, and needs no token. Safe to interrupt and repeat.",
          .flags =
              {config,
               data_dir,

@@ -112,7 +112,7 @@ Result<std::vector<std::string>> find_refusals(api::Client& client, const model:
 
 int show_dry_run(Invocation& in, const std::string& name, const std::vector<std::string>& refusals) {
     if (refusals.empty()) {
-        in.io.line(fmt::format("Namespace {} would refuse none of its jobs.", quoted(name)));
+        in.io.line(fmt::format("Namespace {} would accept all of its jobs.", quoted(name)));
         return kExitOk;
     }
     in.io.line(fmt::format("Namespace {} would refuse:", quoted(name)));

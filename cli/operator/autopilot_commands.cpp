@@ -37,7 +37,7 @@ int autopilot_get(Invocation& in) {
 
 int autopilot_set(Invocation& in) {
     for (const char* name : {"max-trailing-logs", "min-quorum"})
-        if (in.given(name) && in.number(name) < 0) return fail(in, "-{} takes 0 or more", name);
+        if (in.given(name) && in.number(name) < 0) return fail(in, "-{} cannot be negative", name);
     auto client = make_client(in);
     if (!client) return kExitError;
     model::AutopilotConfiguration config;

@@ -220,8 +220,8 @@ class DebugReport {
     template <class Stub>
     void truncate(std::vector<Stub>& stubs, size_t limit, std::string_view what) {
         if (stubs.size() <= limit) return;
-        missing.push_back(
-            fmt::format("{0}/: {1} of {2} are beyond -max-{0}", what, stubs.size() - limit, stubs.size()));
+        missing.push_back(fmt::format("{0}/: {1} of {2} omitted because of -max-{0}", what,
+                                      stubs.size() - limit, stubs.size()));
         stubs.resize(limit);
     }
 
@@ -278,8 +278,8 @@ Status collect_debug(Invocation& in, api::Client& client, int fd) {
     report.add_jobs(static_cast<size_t>(in.number("max-jobs")));
     const int64_t now = in.io.clock();
     auto& index = report.files["README.txt"];
-    index = fmt::format("Collected by drover {} at {}.\nTexts of errors are {}.\n", kVersion,
-                        format_rfc3339(now), texts ? "kept, and may quote secrets" : "left out");
+    index = fmt::format("Collected by drover {} at {}.\nError messages are {}.\n", kVersion,
+                        format_rfc3339(now), texts ? "included, and may contain secrets" : "left out");
     for (const auto& what : report.missing) {
         in.io.warn_line("Not collected: " + what);
         index += "Not collected: " + what + "\n";
@@ -341,7 +341,7 @@ std::vector<Command> debug_commands() {
               {"event-topic", kText, "Record these events: Topic[:key] separated by commas, all or none.",
                "none"},
               {"event-index", kInt, "The index of the first event to record.", "0"},
-              {"stale", kBool, "Let any server answer, so that no leader is needed.", "true"},
+              {"stale", kBool, "Allow any server to respond, so that no leader is needed.", "true"},
               {"verbose", kBool, "Print the name of each collected file."},
               {"pprof-duration", kDuration, kIgnoredFlagHelp},
               {"pprof-interval", kDuration, kIgnoredFlagHelp},

@@ -16,7 +16,8 @@ int show_keys(Invocation& in, std::vector<model::RootKeyMeta> keys) {
     for (const auto& key : keys)
         rows.push_back({limit_id(key.key_id(), id_length(in)), key.state(), format_time(key.create_time()),
                         key.publish_time() == 0 ? "" : format_time(key.publish_time())});
-    in.io.line(rows.size() == 1 ? "No root keys: the first is made with the first variable" : table(rows));
+    in.io.line(rows.size() == 1 ? "No root keys: the first key is created with the first variable"
+                                : table(rows));
     return kExitOk;
 }
 
@@ -31,7 +32,8 @@ int keyring_list(Invocation& in) {
 int keyring_rotate(Invocation& in) {
     const auto ahead = in.number("prepublish");
     if (in.given("prepublish") && (in.on("now") || in.on("full") || ahead <= 0))
-        return usage_error(in, "-prepublish takes a duration, and excludes -now and -full");
+        return usage_error(
+            in, "-prepublish requires a positive duration, and cannot be combined with -now or -full");
     auto client = make_client(in);
     if (!client) return kExitError;
     api::QueryParams query;
@@ -54,8 +56,9 @@ int keyring_remove(Invocation& in) {
     if (!id_query(in, in.args[0])) return kExitError;
     std::erase_if(*keys, [&](const auto& key) { return !id_begins_with(key.key_id(), in.args[0]); });
     if (keys->size() != 1)
-        return fail(in, "{} root keys have ids that begin with {}: one is expected", keys->size(),
-                    quoted(in.args[0]));
+        return fail(
+            in, "Found {} root keys with ID prefix {}, expected one: see `drover operator root keyring list`",
+            keys->size(), quoted(in.args[0]));
     const auto& id = (*keys)[0].key_id();
     api::QueryParams query;
     if (in.on("force")) query.emplace_back("force", "true");

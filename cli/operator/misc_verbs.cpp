@@ -125,7 +125,7 @@ int server_members(Invocation& in) {
         return fail(in, "Error querying servers: {}", decoded.error().message());
     if (wants_data(in)) return print_data(in, model::json::encode_list(members.members()));
     if (members.members().empty()) {
-        in.io.line("The agent knows no servers");
+        in.io.line("No servers found");
         return kExitOk;
     }
     std::string unknown_leaders;
@@ -165,8 +165,8 @@ int server_members(Invocation& in) {
     in.io.line(table(rows));
     if (!open.empty())
         in.io.error_line(
-            fmt::format("\nWhoever reaches the HTTP port of {} may do everything, and run programs as root: "
-                        "neither acl.enabled nor tls.verify_https_client is true there",
+            fmt::format("\nAnyone who can reach the HTTP port of {} has full access and can run programs as "
+                        "root: set acl.enabled or tls.verify_https_client there",
                         join(open, ", ")));
     if (!unknown_leaders.empty()) return fail(in, "\nError determining leaders:{}", unknown_leaders);
     ui_hint(in, *client, "View and manage Nomad servers", "/ui/servers");
@@ -244,7 +244,8 @@ int operator_api(Invocation& in) {
     api::Client::RawRequest request{method, path, {}, body};
     for (const auto& header : in.list("H")) {
         auto colon = header.find(':');
-        if (colon == std::string::npos) return fail(in, "-H takes \"name: value\", found {}", quoted(header));
+        if (colon == std::string::npos)
+            return fail(in, "-H: expected \"name: value\", found {}", quoted(header));
         request.headers[to_lower(trim(header.substr(0, colon)))] =
             std::string(trim(header.substr(colon + 1)));
     }
@@ -325,7 +326,7 @@ int operator_scheduler_set(Invocation& in) {
         preemption.set_system_scheduler_enabled(in.on("preempt-system-scheduler"));
     if (in.given("node-limit-for-feasibility-checks")) {
         if (in.number("node-limit-for-feasibility-checks") < 0)
-            return fail_text(in, "-node-limit-for-feasibility-checks takes 0 or more");
+            return fail_text(in, "-node-limit-for-feasibility-checks cannot be negative");
         config.set_node_limit_for_feasibility_checks(
             static_cast<uint64_t>(in.number("node-limit-for-feasibility-checks")));
     }

@@ -38,8 +38,8 @@ int raft_remove_peer(Invocation& in) {
 int raft_transfer_leadership(Invocation& in) {
     const auto id = in.text("peer-id"), address = in.text("peer-address");
     if (id.empty() == address.empty())
-        return fail_text(
-            in, "Error transferring leadership to peer: one of -peer-id and -peer-address is expected");
+        return fail_text(in,
+                         "Error transferring leadership to peer: specify either -peer-id or -peer-address");
     auto client = make_client(in);
     if (!client) return kExitError;
     const api::QueryParams query = {id.empty() ? std::pair("address", address) : std::pair("id", id)};
@@ -61,7 +61,7 @@ int raft_info(Invocation& in) {
     std::vector<Row> rows = {{"ID", "Address", "Voter"}};
     for (const auto& member : info->members)
         rows.push_back({member.id, member.address, true_or_false(member.voter)});
-    in.io.line(rows.size() == 1 ? "This server has kept its log alone" : table(rows));
+    in.io.line(rows.size() == 1 ? "No Raft peers are recorded" : table(rows));
     return kExitOk;
 }
 
@@ -71,7 +71,7 @@ int raft_logs(Invocation& in) {
 }
 
 int raft_state(Invocation& in) {
-    if (in.number("last-index") < 0) return fail_text(in, "-last-index takes 0 or more");
+    if (in.number("last-index") < 0) return fail_text(in, "-last-index cannot be negative");
     const auto done =
         server::read_log_state(in.args[0], static_cast<uint64_t>(in.number("last-index")), in.io.out);
     return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error().message());

@@ -55,7 +55,8 @@ Result<std::string> download_snapshot(const Invocation& in, api::Client& client,
     SnapshotHeaders headers;
     if (!protection.empty()) {
         if (in.on("redact"))
-            return Error(Code::InvalidArgument, "-redact excludes -passphrase-file and -vault-transit-key");
+            return Error(Code::InvalidArgument,
+                         "-redact cannot be combined with -passphrase-file or -vault-transit-key");
         DROVER_TRY(const auto data_key, server::new_data_key(protection));
         headers["x-drover-data-key"] = base64_encode(data_key.key.bytes());
         headers["x-drover-wrapped-key"] = data_key.wrapped;
@@ -125,13 +126,14 @@ int snapshot_save(Invocation& in) {
     in.io.line(fmt::format("State file written to {}", name));
     if (wrapped->empty()) {
         in.io.line(
-            "The root keys that seal variables are not in it: keep the servers' keystore directories too.");
+            "It does not include the root keys that encrypt variables: back up the servers' keystore "
+            "directories too.");
         in.io.line("To include them, save with -passphrase-file or -vault-transit-key.");
     } else {
         in.io.line(fmt::format("It includes the root keys, encrypted with {}.",
                                server::describe_wrapping(*wrapped)));
     }
-    in.io.line("ACL tokens and node secrets are in it unencrypted: protect it like a management token.");
+    in.io.line("It contains unencrypted ACL tokens and node secrets: protect it like a management token.");
     return kExitOk;
 }
 
@@ -160,8 +162,9 @@ void advise_after_restore(Invocation& in, api::Client& client) {
             "Your ACL token is not in the snapshot. Set NOMAD_TOKEN to a management token that is.");
         in.io.warn_line("If `drover cluster init` has just created this server, repeat that command next.");
     } else if (got && !status.missing_nodes().empty()) {
-        in.io.warn_line(fmt::format("Waiting for {} node(s). Run: drover operator snapshot status",
-                                    status.missing_nodes_size()));
+        in.io.warn_line(fmt::format("Waiting for {} node{}. Run: drover operator snapshot status",
+                                    status.missing_nodes_size(),
+                                    status.missing_nodes_size() == 1 ? "" : "s"));
     }
 }
 
@@ -246,8 +249,9 @@ int snapshot_verify(Invocation& in) {
     if (!protection) return fail(in, "Failed to verify snapshot: {}", protection.error().message());
     const auto verified = server::verify_snapshot(file.get(), in.args[0], *protection);
     if (!verified) return fail(in, "Failed to verify snapshot: {}", verified.error().message());
-    in.io.line(fmt::format("Snapshot is complete: index {}, {} root key(s), {} variable(s) decrypted",
-                           verified->index, verified->root_keys, verified->variables));
+    in.io.line(fmt::format("Snapshot is complete: index {}, {} root key{}, {} variable{} decrypted",
+                           verified->index, verified->root_keys, verified->root_keys == 1 ? "" : "s",
+                           verified->variables, verified->variables == 1 ? "" : "s"));
     return kExitOk;
 }
 
@@ -347,9 +351,8 @@ std::vector<Command> snapshot_commands() {
         {.name = "operator snapshot finish",
          .synopsis = "Ends the wait for missing nodes after a restore",
          .usage = "[options]",
-         .description =
-             "Marks the missing nodes down. Their allocations are replaced, even if the tasks still "
-             "run, and batch work that only they know to have finished runs again.",
+         .description = "Marks the missing nodes down. Their allocations are replaced, even if the tasks "
+                        "still run, and batch work runs again if they had not reported its completion.",
          .flags = {kYes},
          .run = snapshot_finish},
         {.name = "operator snapshot verify",

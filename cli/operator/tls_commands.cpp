@@ -111,7 +111,7 @@ int tls_ca_create(Invocation& in) {
     if (!constrained && (domain != "nomad" || in.given("additional-domain")))
         return usage_error(in, "-domain and -additional-domain need -name-constraint");
     if (domain.empty() || domain.find('/') != domain.npos)
-        return usage_error(in, fmt::format("-domain is {}; expected the name of a domain", quoted(domain)));
+        return usage_error(in, fmt::format("-domain is {}; expected a domain name", quoted(domain)));
     if (!check_days(in)) return kExitError;
     tls::AuthorityOptions options;
     options.subject = {{"C", in.text("country")},
@@ -168,8 +168,8 @@ int tls_cert_create(Invocation& in) {
     if (!created) return fail(in, "Error creating the certificate: {}", created.error().message());
     if (role == "server")
         in.io.line(
-            "==> WARNING: whoever has this certificate and its key can become a server, and read all that\n"
-            "    the cluster has. Let no machine have it that is no server.");
+            "==> WARNING: anyone with this certificate and its key can become a server and read all\n    of "
+            "the cluster's data. Copy them only to servers.");
     const auto what = role == "cli" ? "Cli" : role == "client" ? "Client" : "Server";
     const auto stem = fmt::format("{}-{}-{}", region, role, domain);
     for (const auto& file : {stem + "-key.pem", stem + ".pem"})

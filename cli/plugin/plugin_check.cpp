@@ -164,7 +164,7 @@ int plugin_check(Invocation& in) {
             in.io.line(fmt::format("Not tested: {} ({})", feature, reason));
         in.io.line(summary(*report));
     }
-    if (g_stop) return fail(in, "Interrupted: the remaining checks were not made");
+    if (g_stop) return fail(in, "Interrupted: the remaining checks were not run");
     return report->passed() ? kExitOk : kExitError;
 }
 

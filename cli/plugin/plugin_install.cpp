@@ -26,7 +26,7 @@ Result<agent::PluginHostOptions> options_without_agent(const agentconfig::AgentC
                                                        const std::vector<std::string>& files) {
     if (config.server().enabled() && !config.client().enabled())
         return Error(Code::FailedPrecondition,
-                     "this agent runs no client; install the plugin on the clients");
+                     "this agent is not a client; install the plugin on the clients");
     agent::PluginHostOptions options;
     options.plugin_dir = daemon::plugin_dir_of(config, config.data_dir());
     if (!config.data_dir().starts_with('/') || !options.plugin_dir.starts_with('/'))

@@ -51,7 +51,7 @@ int plugin_new(Invocation& in) {
         return usage_error(in, fmt::format("Expected driver or device, found {}", quoted(kind)));
     if (!usable_name(name))
         return fail(in,
-                    "Unusable name {}: expected up to {} lower-case letters, digits, dashes and underscores, "
+                    "Invalid name {}: expected up to {} lower-case letters, digits, dashes and underscores, "
                     "beginning with a letter",
                     quoted(name), kNameMax);
     const auto project = find_plugin_project(kind, in.text("template"));
@@ -59,7 +59,7 @@ int plugin_new(Invocation& in) {
     const std::string dir = fmt::format("drover-{}-{}", kind, name);
     if (::mkdir(dir.c_str(), 0755) != 0) {
         if (errno == EEXIST) return fail(in, "'{}' already exists", dir);
-        return fail(in, "Error making the project: {}", Error::from_errno(dir).message());
+        return fail(in, "Error creating the project: {}", Error::from_errno(dir).message());
     }
     std::map<std::string_view, std::string_view> files;
     for (const std::string_view folder : (*project)->folders)
@@ -72,8 +72,8 @@ int plugin_new(Invocation& in) {
             return fail(in, "Error writing the project: {}", written.error().message());
         }
     }
-    in.io.line(fmt::format("Project of the {} plugin '{}' written to {}: README.md says how to build it",
-                           kind, name, dir));
+    in.io.line(fmt::format("Created the {} plugin '{}' in {}. See its README.md for how to build it.", kind,
+                           name, dir));
     return kExitOk;
 }
 

@@ -220,7 +220,7 @@ bool show_blocked_jobs(const Invocation& in, const server::State& state) {
     state.evals.each([&](std::string_view, const server::EvalPtr& eval) {
         if (eval->status() != model::kEvalStatusBlocked) return;
         any = true;
-        in.io.line(in.io.bold(fmt::format("\nJob {} waits for room", quoted(eval->job_id()))));
+        in.io.line(in.io.bold(fmt::format("\nJob {} is waiting for capacity", quoted(eval->job_id()))));
         for (const auto& [group, metrics] :
              std::map(eval->failed_tg_allocs().begin(), eval->failed_tg_allocs().end()))
             in.io.line(failed_group_title(group, metrics) + "\n" + metrics_text(metrics, false, "  "));
@@ -265,8 +265,9 @@ Result<int> run_simulation(Invocation& in) {
                 fmt::format("\r\033[KSimulated {} of {}", format_duration(time), format_duration(length)));
     }
     if (in.io.err_is_terminal) in.io.err("\r\033[K");
-    in.io.line(in.io.bold(fmt::format("After {} on {} nodes, with {} failures of a node",
-                                      format_duration(length), machines.size(), failures)));
+    in.io.line(in.io.bold(fmt::format("After {} on {} node{}, with {} node failure{}",
+                                      format_duration(length), machines.size(),
+                                      machines.size() == 1 ? "" : "s", failures, failures == 1 ? "" : "s")));
     in.io.line(stats.jobs_table() + "\n\n" + stats.use_table(in));
     return show_blocked_jobs(in, *servers->state()) ? kExitSimNoCapacity : kExitOk;
 }

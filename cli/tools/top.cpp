@@ -145,10 +145,10 @@ std::string top_screen(const Invocation& in, const std::vector<TopTask>& tasks, 
 int top(Invocation& in) {
     const auto by = in.text("sort");
     if (by != "cpu" && by != "memory" && by != "name")
-        return fail(in, "-sort takes cpu, memory or name, found {}", quoted(by));
-    if (in.given("n") && in.number("n") < 1) return fail(in, "-n takes 1 or more, found {}", in.text("n"));
+        return fail(in, "-sort: expected cpu, memory or name, found {}", quoted(by));
+    if (in.given("n") && in.number("n") < 1) return fail(in, "-n must be at least 1, found {}", in.text("n"));
     if (in.number("interval") < 100 * kMillisecond)
-        return fail(in, "-interval takes 100ms or more, found {}", in.text("interval"));
+        return fail(in, "-interval must be at least 100ms, found {}", in.text("interval"));
     auto client = make_client(in);
     if (!client) return kExitError;
     const size_t shown = in.given("n") ? static_cast<size_t>(in.number("n")) : SIZE_MAX;

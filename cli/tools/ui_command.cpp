@@ -28,7 +28,7 @@ Result<std::string> find_ui_page(api::Client& client, const std::string& prefix)
             page = fmt::format("/ui/{}/{}", section, api::escape_segment(id.string_value()));
             if (const auto& name = client.options().namespace_name; context == "jobs" && !name.empty()) {
                 if (name == "*")
-                    return Error(Code::InvalidArgument, "give the job's namespace with -namespace");
+                    return Error(Code::InvalidArgument, "specify the job's namespace with -namespace");
                 page += "@" + api::escape_segment(name);
             }
             if (id.string_value() == prefix) return page;

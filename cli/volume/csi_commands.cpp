@@ -190,7 +190,7 @@ void keep_exact(std::vector<T>& found, const std::string& id) {
 Result<int64_t> parse_capacity(std::string_view name, const std::string& text) {
     const auto bytes = text.empty() ? std::optional<uint64_t>(0) : parse_bytes(text);
     if (bytes && *bytes <= INT64_MAX) return static_cast<int64_t>(*bytes);
-    return make_error(Code::InvalidArgument, "{} is {}: a size such as \"10GiB\" is expected", name,
+    return make_error(Code::InvalidArgument, "{} is {}: expected a size such as \"10GiB\"", name,
                       quoted(text));
 }
 
@@ -280,9 +280,9 @@ int volume_deregister(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (in.on("force"))
-        if (const auto refused =
-                refusal(in, "The volume may stay attached to a node, and drover will not know. Go on?",
-                        "Cancelling volume deregister"))
+        if (const auto refused = refusal(
+                in, "The volume may stay attached to a node, and drover will no longer track it. Continue?",
+                "Cancelling volume deregister"))
             return *refused;
     if (const auto sent = client->erase(csi_path(in.args[0]), {{"force", true_or_false(in.on("force"))}});
         !sent)

@@ -68,7 +68,7 @@ constexpr std::string_view kCsiVolumeExampleJson = R"({
 
 Status check_volume_type(const std::string& type) {
     if (type == "host" || type == "csi") return {};
-    return make_error(Code::InvalidArgument, "the type is {}: host or csi is expected", quoted(type));
+    return make_error(Code::InvalidArgument, "invalid volume type {}: expected host or csi", quoted(type));
 }
 
 Result<HostVolume> read_volume_file(const Invocation& in, const std::string& text, const std::string& name) {
@@ -280,7 +280,7 @@ int volume_delete(Invocation& in) {
     if (!sent) return fail(in, "Error deleting volume: {}", sent.error().message());
     volume->set_state(std::string(model::kVolumeDeleted));
     if (auto gone = wait_for_node(*client, *volume); !gone && gone.error().code() != Code::NotFound)
-        return fail(in, "The volume is not removed yet: {}", gone.error().message());
+        return fail(in, "The volume has not been removed yet: {}", gone.error().message());
     in.io.line(fmt::format("Successfully deleted volume {}!", quoted(id)));
     return kExitOk;
 }

@@ -81,8 +81,7 @@ void AutoJoiner::run_retry_join() {
         // retry_max applies only to startup. A later outage must not stop the agent.
         if (!joined && ++failures == plan.retry_max && !ever_joined && !ever_connected &&
             !options_.connected()) {
-            log::error(kJoinComponent, "no server could be joined: retry_max is reached",
-                       {{"attempts", failures}});
+            log::error(kJoinComponent, "cannot join any server: retry_max reached", {{"attempts", failures}});
             return options_.give_up();
         }
         delay = std::max(plan.retry_interval_ns, kConnectionCheckNs);

@@ -36,14 +36,15 @@ struct ServerProbe {
         for (const auto* future : {&wanted_region, &own_region})
             while (future->wait_for(kProbeCancelPoll) != std::future_status::ready)
                 if (canceller.cancelled() || mono_now() > deadline)
-                    return make_error(Code::Unavailable, "{} does not respond", address);
+                    return make_error(Code::Unavailable, "{} did not respond", address);
         DROVER_TRY(const auto wanted, wanted_region.get());
         DROVER_TRY(const auto own, own_region.get());
         std::vector<std::string> found(wanted.addresses().begin(), wanted.addresses().end());
         // Prefer the probed address, since the advertised one may be unreachable from here.
         if (std::equal(found.begin(), found.end(), own.addresses().begin(), own.addresses().end()))
             found.insert(found.begin(), address);
-        if (found.empty()) return make_error(Code::Unavailable, "{} knows no server of the region", address);
+        if (found.empty())
+            return make_error(Code::Unavailable, "{} reported no servers in the region", address);
         return found;
     }
 };

@@ -50,7 +50,7 @@ Status convert_network(const NomadAlloc& from, ConvertedAlloc& out) {
         network.driver = from.group().tasks(0).driver();
         for (const auto& task : from.group().tasks())
             if (task.driver() != network.driver)
-                return Error(Code::Unimplemented, "cannot tell which of its drivers owns its network");
+                return Error(Code::Unimplemented, "cannot determine which of its drivers owns its network");
     }
     if (mode == "none") return {};
     network.result_file = fmt::format("/var/lib/cni/results/{}-{}-eth0",

@@ -24,7 +24,8 @@ template <class Map>
 Status check_known_keys(const Map& found, std::initializer_list<std::string_view> known) {
     for (const auto& [key, value] : found)
         if (std::ranges::find(known, key) == known.end())
-            return make_error(Code::Unimplemented, "unknown record {:?}, perhaps of a newer Nomad",
+            return make_error(Code::Unimplemented,
+                              "unknown record {:?}, possibly from a newer version of Nomad",
                               valid_utf8(std::string(key.substr(0, 64))));
     return {};
 }

@@ -208,9 +208,10 @@ class Preflight {
         if (!config.server().authoritative_region().empty())
             report_.notes.insert(path + ": drover cannot federate with regions that still run Nomad.");
         if (config.leave_on_interrupt() || config.leave_on_terminate())
-            report_.risks.insert(path +
-                                 ": a stopping server leaves Nomad's cluster, which hinders going back. "
-                                 "Remove leave_on_interrupt and leave_on_terminate, and restart Nomad.");
+            report_.risks.insert(
+                path +
+                ": a stopping server leaves Nomad's cluster, which makes it harder to go back. Remove "
+                "leave_on_interrupt and leave_on_terminate, and restart Nomad.");
     }
 
     void check_client(const std::string& path, const agentconfig::AgentConfig& config) {

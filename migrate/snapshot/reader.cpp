@@ -41,7 +41,7 @@ Result<cmd::BackupMeta> read_nomad_meta(server::ArchiveReader& archive) {
     cmd::BackupMeta meta;
     DROVER_CHECK(model::json::decode(text, meta).context(archive.name() + ": meta.json"));
     if (meta.drover_format() != 0)
-        return archive.damaged("this is a snapshot of drover: use `drover operator snapshot restore`");
+        return archive.damaged("this is a drover snapshot: use `drover operator snapshot restore`");
     if (meta.version() != 1)
         return archive.damaged(fmt::format(
             "the snapshot has schema version {}, expected 1: use a newer drover", meta.version()));
@@ -55,7 +55,7 @@ Result<cmd::BackupMeta> read_nomad_meta(server::ArchiveReader& archive) {
 Status read_nomad_records(std::istream& stream, const RecordVisitor& visit) {
     DROVER_TRY(const auto header, decode_msgpack(stream).context("header"));
     if (!header.is_object() || !header.empty())  // Consul's and Vault's snapshots have the same container
-        return Error(Code::InvalidArgument, "the header is not that of a known Nomad version");
+        return Error(Code::InvalidArgument, "the header matches no known Nomad version");
     for (uint64_t number = 1;; ++number) {
         const int type = stream.get();
         if (type == EOF) return {};

@@ -83,8 +83,8 @@ Result<std::string> reencrypt_items(const std::string& data, const cmd::StoredVa
                                     const server::Keyring& keyring) {
     const auto& id = variable.key_id();
     if (!keyring.has(id))
-        return make_error(Code::FailedPrecondition, "its root key {} was removed or is under a KMS. {}", id,
-                          kKmsAdvice);
+        return make_error(Code::FailedPrecondition,
+                          "its root key {} was removed or is encrypted by a KMS. {}", id, kKmsAdvice);
     DROVER_TRY(const auto json, keyring.decrypt(id, data, id));
     cmd::VariableItems items;
     if (!model::json::decode(fmt::format("{{\"items\":{}}}", json), items))  // its error could quote a secret

@@ -108,7 +108,7 @@ class MachineSetup(MachinesTest):
         reused.ok(printed.join_client)
         self.assertIn("reused", reused.ok("drover node status", NOMAD_TOKEN=printed.token))
         workstation.ok(printed.connect)
-        self.assertIn("keeps its profile", workstation.run(printed.join_client).stderr)
+        self.assertIn("is for another address", workstation.run(printed.join_client).stderr)
 
     def test_ipv6_server_is_listed_as_the_leader(self) -> None:
         server, = self.machines("server")

@@ -100,7 +100,7 @@ class OnACluster(unittest.TestCase):
 
         server = self.cluster.leader()
         self.assertIn("Permission denied", server.cli("plugin", "status", "-versions", "-token=", ok=False).stderr)
-        self.assertIn("runs no client", server.machine.error(self.command(good)))
+        self.assertIn("is not a client", server.machine.error(self.command(good)))
 
 
 class WithoutClusterSetup(unittest.TestCase):

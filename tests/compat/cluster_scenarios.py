@@ -152,7 +152,7 @@ client {{
         join = retry_join("exec=false", "retry_max = 1")
         for agent in (self.start("a", server="bootstrap_expect = 3\n" + join), self.start("worker", client=join)):
             self.assertEqual(wait_for("the agent exits", agent.process.poll), 1)
-            self.assertIn(differs(nomad="max join retry exhausted", drover="retry_max is reached"), agent.log())
+            self.assertIn(differs(nomad="max join retry exhausted", drover="retry_max reached"), agent.log())
 
     def test_node_config_sets_the_servers(self) -> None:
         server = self.start("a", server="bootstrap_expect = 1")

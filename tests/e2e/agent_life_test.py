@@ -144,7 +144,7 @@ client {{
                             and sorted(names))
             self.assertRegex(" ".join(logs), r"^(drover-\d+\.log )+drover\.log$")
             with open(f"{state}/log/{logs[0]}") as f:
-                self.assertIn("do nothing in this version: keys=telemetry.circonus_api_app", f.read())
+                self.assertIn("have no effect in this version: keys=telemetry.circonus_api_app", f.read())
             self.assertEqual(agent.get("/v1/nodes")[0]["SchedulingEligibility"], "ineligible")
 
             def found():

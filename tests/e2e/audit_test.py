@@ -130,7 +130,7 @@ class Audit(unittest.TestCase):
         self.assertNotIn(name, known)
         self.events()  # parses the audit log, which fails if a line is incomplete
         self.assertIn("No space left on device", agent.log())
-        self.assertIn("the audit trail is written again", agent.log())
+        self.assertIn("writing to the audit trail has resumed", agent.log())
 
     def lines(self, listener: socket.socket) -> Iterator[str]:
         connection, _ = listener.accept()

@@ -98,7 +98,7 @@ class PageTest(unittest.TestCase):
         return token
 
     def check_keystore_copy(self, cluster: Cluster) -> None:
-        self.assertIn("are not in it", snapshot(cluster.leader(), "save", self.file))
+        self.assertIn("does not include the root keys", snapshot(cluster.leader(), "save", self.file))
         copy_keys(keystore(cluster.leader()), self.dir / "keys")
         token = cluster.erase_servers()
         copy_keys(self.dir / "keys", keystore(cluster.prepare_restore()))
@@ -244,7 +244,7 @@ class SharedCluster(PageTest, SharedClusterTest):
         snapshot(server, "save", "-stale", self.passphrase, self.file)
         server.stop()
 
-        self.assertIn("1 root key(s), 1 variable(s)", snapshot(server, "verify", self.passphrase, self.file))
+        self.assertIn("1 root key, 1 variable decrypted", snapshot(server, "verify", self.passphrase, self.file))
         self.assert_refused("is incomplete", server, "verify", plain)
         self.assert_refused("-passphrase-file", server, "verify", self.file)
         self.assertIn("Variable", snapshot(server, "inspect", self.file))

@@ -79,7 +79,7 @@ class Plugins(unittest.TestCase):
         self.assertEqual(agent.get("/v1/plugins?type=csi"), [])
         failed = agent.cli("plugin", "status", "-type", "gadget", ok=False)
         self.assertEqual(failed.returncode, 1)
-        self.assertIn('unknown plugin type "gadget": csi, driver or device is expected', failed.stderr)
+        self.assertIn('unknown plugin type "gadget": expected csi, driver or device', failed.stderr)
         failed = agent.cli("plugin", "status", "nosuch", ok=False)
         self.assertEqual((failed.returncode, failed.stderr), (1, 'No plugin(s) with prefix or ID "nosuch" found\n'))
         shown = json.loads(agent.cli("plugin", "status", "-json", "raw_exec").stdout)

@@ -260,7 +260,7 @@ class RemoteAccess(unittest.TestCase):
             self.assertEqual(exec_with_handshake(agent, self.own, executor), "hello")
             for alloc, token in ((self.own, ""), (self.host, executor)):
                 self.assertEqual(exec_with_handshake(agent, alloc, token), "1008 Permission denied")
-            self.assertRegex(exec_with_handshake(agent, self.own, "two\r\nlines"), "^1008 .*a token is expected")
+            self.assertRegex(exec_with_handshake(agent, self.own, "two\r\nlines"), "^1008 .*expected a token")
             self.assertNotIn(executor, agent.log())
 
     def test_a_node_without_remote_exec(self) -> None:

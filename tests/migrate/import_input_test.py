@@ -118,7 +118,7 @@ class Snapshots(unittest.TestCase):
             ("without -redact", self.redacted),
             ("does not match SHA256SUMS", self.edited(b"\xc1", checksums=False)),
             ("schema version 2, expected 1", self.edited(Version=2)),
-            ("snapshot of drover", self.edited(DroverFormat=1)),
+            ("is a drover snapshot", self.edited(DroverFormat=1)),
             ("(type 99): unknown record type", self.edited(record(99, Key=SECRET))),
             ("truncated at byte", self.edited(record(TOKEN, SecretID=SECRET, Name="a")[:-1])),
             ("truncated at byte", self.edited(b"\0\xdd\xff\xff\xff\xff")),

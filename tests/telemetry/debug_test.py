@@ -203,7 +203,7 @@ class Debug(unittest.TestCase):
         self.cli("operator", "debug", "-duration=0s", "-error-texts", "-max-jobs=1", "-output", self.output())
         files = unpacked(self.output())
         self.assertIn("/no/[redacted]", files["allocations.json"])
-        self.assertIn("1 of 2 are beyond -max-jobs", files["README.txt"])
+        self.assertIn("1 of 2 omitted because of -max-jobs", files["README.txt"])
         jobs, = (text for name, text in files.items() if name.startswith("jobs/"))
         self.assertNotIn("planted", jobs)
 

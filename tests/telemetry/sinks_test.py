@@ -34,7 +34,7 @@ class Sinks(unittest.TestCase):
         server.start(ready=False)
         server.token = wait_for("bootstrap", lambda: server.put("/v1/acl/bootstrap"))["SecretID"]
         client.start(ready=False)
-        wait_for("a warning", lambda: "metrics are dropped" in server.log())
+        wait_for("a warning", lambda: "dropping metrics" in server.log())
         statsite = StatsdReceiver(self, tcp=True, port=port)
         meta = {"note": "x\nforged:1|c", "namespace": "other", "quantile": "1", "9": "a", "__name__": "b"}
         server.run_job(dict(job("web", [task()]), Meta=meta))

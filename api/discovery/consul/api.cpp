@@ -199,7 +199,7 @@ Body health_state(const Query& query) {
     if (query.subject != "any" && query.subject != model::kServicePassing &&
         query.subject != model::kServiceWarning && query.subject != model::kServiceCritical)
         return make_error(Code::InvalidArgument,
-                          "state \"{}\": any, passing, warning or critical is expected", query.subject);
+                          "invalid state \"{}\": expected any, passing, warning or critical", query.subject);
     std::vector<consul::Check> checks;
     for (const auto& [name, node] : query.catalog.nodes())
         if (query.matches(*node)) checks.push_back(view_node_check(*node));
@@ -296,8 +296,8 @@ void refuse(const ExchangePtr& exchange, const std::string& path) {
     static constexpr std::pair<std::string_view, std::string_view> kMissing[] = {
         {"kv/", "it has no key-value store"},
         {"coordinate/", "its nodes have no coordinates"},
-        {"agent/service/", "services are registered by the jobs that have them"},
-        {"agent/check/", "checks are registered by the jobs that have them"},
+        {"agent/service/", "only jobs can register services"},
+        {"agent/check/", "only jobs can register checks"},
         {"catalog/", "it is read-only"},
     };
     std::string_view why = "it serves only Consul's catalog, health, status and agent/self endpoints";

@@ -160,7 +160,7 @@ class PluginRun {
         if (!sdk::testing::Bench::lives(plugin.pid())) return plugin.kill();  // reports how it ended
         if (gdb) transcript_.print("drover", "The run is over. Enter \"quit\" to leave gdb.");
         const auto status = plugin.shutdown(gdb ? kNoTimeoutNs : 2 * kSecond);
-        if (!status) transcript_.print("drover", "The plugin has not exited, and is killed");
+        if (!status) transcript_.print("drover", "Killing the plugin, because it did not exit");
         if (status && !sdk::testing::is_signal_status(*status)) print_exit(gdb, *status);
     }
 

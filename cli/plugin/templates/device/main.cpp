@@ -36,7 +36,7 @@ class Plugin final : public sdk::DevicePlugin {
         for (const std::string& path : paths()) {
             const bool there = exists(path);
             group.devices.push_back(
-                {.id = path, .healthy = there, .health_description = there ? "" : path + " is not there"});
+                {.id = path, .healthy = there, .health_description = there ? "" : path + " does not exist"});
         }
         if (group.devices.empty()) return std::vector<sdk::DeviceGroup>{};
         return std::vector{std::move(group)};
