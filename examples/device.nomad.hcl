@@ -2,7 +2,8 @@
 # A task with a device: the scheduler chooses a node that has one, its device plugin says what the task needs to use it.
 # "gpu", "vendor/gpu" or "vendor/gpu/name" say which; a constraint may choose by the attributes that the plugin tells.
 # This one comes from the device plugin for tests: build it (`cmake --preset release`, `ninja -C build/release
-# drover-device-mock`), copy build/release/lib/drover/test-plugins/drover-device-mock into the agent's plugin_dir, and name it:
+# drover-device-mock`), add this block to the agent's configuration, and run
+# `drover plugin install build/release/lib/drover/test-plugins/drover-device-mock -sha256 SUM`:
 #   plugin "mock" {
 #     config {
 #       group {
