@@ -200,14 +200,14 @@ TEST_F(ForeignPlugin, ADeviceFingerprintThatBreaksTheRulesEndsThePluginAndSaysWh
         {"device group /gpu/x1: vendor, type and name are all required",
          [](auto& group, auto&) { group.clear_vendor(); }},
         {"vendor, type and name are all required", [](auto& group, auto&) { group.clear_device_name(); }},
-        {"device group acme/gpu/x1: there are two of this name",
+        {"device group acme/gpu/x1: the group is listed more than once",
          [](auto& group, auto& all) {
              const auto copy = group;
              *all.add_device_group() = copy;
          }},
-        {"a device has no id", [](auto& group, auto&) { group.mutable_devices(0)->clear_id(); }},
-        {"there are two devices \"0\"", [](auto& group, auto&) { group.add_devices()->set_id("0"); }},
-        {"attribute memory: \"GB of RAM\" is no unit that hosts know",
+        {"a device has no ID", [](auto& group, auto&) { group.mutable_devices(0)->clear_id(); }},
+        {"duplicate device ID \"0\"", [](auto& group, auto&) { group.add_devices()->set_id("0"); }},
+        {"attribute memory: unknown unit \"GB of RAM\"",
          [](auto& group, auto&) { (*group.mutable_attributes())["memory"].set_unit("GB of RAM"); }},
         {"attribute memory: only a number may have a unit",
          [](auto& group, auto&) { (*group.mutable_attributes())["memory"].set_string_val("16"); }},

@@ -102,7 +102,7 @@ Status AmdDevice::scan() {
     if (!smi_) smi_.emplace(root_);
     for (auto& [id, card] : cards_) {
         card.device.healthy = false;
-        card.device.health_description = "the kernel does not list it any more";
+        card.device.health_description = "the kernel no longer lists it";
     }
     // The kernel reports a partition's index as the PCI function, which is the lowest three bits.
     std::map<uint64_t, std::vector<Card>> by_slot;

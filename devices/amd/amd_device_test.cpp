@@ -43,7 +43,7 @@ TEST_F(Amd, ReportsGpusAndSkipsOtherTopologyNodes) {
     ASSERT_TRUE(remove_tree(root_ + "/sys/class/kfd/kfd/topology/nodes/2"));
     const auto later = device_.fingerprint();
     EXPECT_FALSE(later->front().devices.at(0).healthy);
-    EXPECT_EQ(later->front().devices.at(1).health_description, "the kernel does not list it any more");
+    EXPECT_EQ(later->front().devices.at(1).health_description, "the kernel no longer lists it");
     EXPECT_EQ(device_.reserve({"GPU-0000000000000001"}).error().code(), Code::FailedPrecondition);
 }
 

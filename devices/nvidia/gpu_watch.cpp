@@ -112,7 +112,7 @@ Result<GpuScan> GpuWatch::query_driver() {
         for (const Gpu& gpu : known_[i]) {
             if (const auto [first, fresh] = positions.emplace(gpu.uuid, out.gpus.size()); !fresh)
                 out.gpus[first->second].current = {Severity::Fatal,
-                                                   "the driver gives this UUID to more than one GPU"};
+                                                   "the driver reports this UUID for more than one GPU"};
             else
                 out.gpus.push_back(
                     {gpu, found ? current_health(gpu) : GpuHealth{Severity::Fatal, found.error().message()}});

@@ -61,17 +61,17 @@ sdk::DeviceStats figures(const Gpu& gpu, const GpuUsage& now) {
         if (whole) figure.denominator = static_cast<double>(*whole);
         out.stats.values[name] = std::move(figure);
     };
-    add("Memory state", now.memory_mib, gpu.memory_mib, "MiB", "Memory in use, of all");
-    add("BAR1 buffer state", now.bar1_mib, gpu.bar1_mib, "MiB", "BAR1 memory in use, of all");
-    add("Power usage", now.power_w, gpu.power_limit_w, "W", "Power drawn by the board, of its limit");
+    add("Memory state", now.memory_mib, gpu.memory_mib, "MiB", "Used and total memory");
+    add("BAR1 buffer state", now.bar1_mib, gpu.bar1_mib, "MiB", "Used and total BAR1 memory");
+    add("Power usage", now.power_w, gpu.power_limit_w, "W", "Power draw and power limit of the board");
     add("Temperature", now.temperature_c, {}, "C", "Temperature of the GPU");
     add("GPU utilization", now.gpu_percent, {}, "%", "Share of the last period in which a kernel ran");
     add("Memory utilization", now.memory_percent, {}, "%",
         "Share of the last period in which memory was in use");
     add("Encoder utilization", now.encoder_percent, {}, "%",
-        "Share of the last period in which the encoder worked");
+        "Share of the last period in which the encoder was busy");
     add("Decoder utilization", now.decoder_percent, {}, "%",
-        "Share of the last period in which the decoder worked");
+        "Share of the last period in which the decoder was busy");
     add("ECC L1 errors", now.ecc_l1, {}, "#", "Errors corrected in the L1 cache since the driver was loaded");
     add("ECC L2 errors", now.ecc_l2, {}, "#", "Errors corrected in the L2 cache since the driver was loaded");
     add("ECC memory errors", now.ecc_memory, {}, "#",
@@ -150,8 +150,7 @@ Status NvidiaDevice::set_config(std::string_view msgpack) {
         return make_error(Code::InvalidArgument, "replicas: expected 1 to {}, found {}",
                           sdk::DeviceSharing::kReplicasMax, config.replicas);
     if (config.replicas == 1 && !config.shared_gpu_ids.empty())
-        return make_error(Code::InvalidArgument,
-                          "shared_gpu_ids: expected replicas of 2 or more with it, found 1");
+        return make_error(Code::InvalidArgument, "shared_gpu_ids: requires replicas of 2 or more, found 1");
     if (!config.mps_pipe_directory.empty() && !config.mps_pipe_directory.starts_with('/'))
         return make_error(Code::InvalidArgument, "mps_pipe_directory: expected an absolute path, found {:?}",
                           config.mps_pipe_directory);
@@ -159,8 +158,7 @@ Status NvidiaDevice::set_config(std::string_view msgpack) {
         return make_error(Code::InvalidArgument, "mps_shm_directory: expected an absolute path, found {:?}",
                           config.mps_shm_directory);
     if (config.cgroup_memory_limits && !config.cdi)
-        return make_error(Code::InvalidArgument,
-                          "cgroup_memory_limits: expected cdi = true with it, found false");
+        return make_error(Code::InvalidArgument, "cgroup_memory_limits: requires cdi = true");
     DROVER_CHECK(watch_->configure({config.ignored_xids, config.drain_xids, config.fatal_xids}));
     std::lock_guard lock(mutex_);
     config_ = std::move(config);
@@ -175,8 +173,7 @@ NvidiaConfig NvidiaDevice::config() const {
 
 Result<GpuScan> NvidiaDevice::look() {
     const auto now = config();
-    if (!now.enabled)
-        return make_error(Code::NotFound, "switched off by its configuration (enabled = false)");
+    if (!now.enabled) return make_error(Code::NotFound, "disabled by its configuration (enabled = false)");
     auto seen = watch_->scan(kScanTimeout);
     if (seen)
         std::erase_if(seen->gpus, [&](const GpuScan::Entry& one) {

@@ -127,7 +127,7 @@ TEST_F(Nvidia, AGpuThatIsLostIsUnhealthyUntilItIsBack) {
 TEST_F(Nvidia, ADriverThatIsReplacedIsAnErrorForThatTimeOnly) {
     ASSERT_TRUE(device_.fingerprint());
     say("driver error=9\n");
-    EXPECT_EQ(device_.fingerprint().error().message(), "count of GPUs: Driver Not Loaded");
+    EXPECT_EQ(device_.fingerprint().error().message(), "get the GPU count: Driver Not Loaded");
     EXPECT_EQ(device_.fingerprint().error().message(), "libnvidia-ml.so.1: Driver Not Loaded");
     say(kTwoGpus);
     EXPECT_TRUE(device_.fingerprint());
@@ -335,7 +335,7 @@ TEST_F(Nvidia, ADriverThatLiesOrHangsGivesNoGpuAway) {
     const auto groups = device_.fingerprint();
     ASSERT_EQ(groups->front().devices.size(), 1u);
     EXPECT_EQ(groups->front().devices[0].health_description,
-              "the driver gives this UUID to more than one GPU");
+              "the driver reports this UUID for more than one GPU");
     EXPECT_EQ(groups->front().sharing.memory_mb, 0);
     const auto watch = std::make_shared<GpuWatch>();
     say("driver hang=1\n");

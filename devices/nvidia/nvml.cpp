@@ -131,7 +131,8 @@ struct Nvml::Library {
     Result<std::string> text(const char* what, Text* ask, Device device) const {
         char buffer[kTextBytes] = {};
         if (int rc = ask(device, buffer, sizeof buffer); rc != kSuccess) return error(what, rc);
-        if (buffer[0] == '\0') return make_error(Code::Internal, "{}: the driver answers with nothing", what);
+        if (buffer[0] == '\0')
+            return make_error(Code::Internal, "{}: the driver returned an empty string", what);
         return buffer_text(buffer);
     }
     std::optional<Memory> memory_of(int (*ask)(Device, Memory*), Device device) const {
@@ -251,16 +252,15 @@ Result<std::shared_ptr<const Nvml>> Nvml::open(std::function<void()> on_fault) {
 Result<std::string> Nvml::driver_version() const {
     char buffer[kTextBytes] = {};
     if (int rc = library_->driver_version(buffer, sizeof buffer); rc != kSuccess)
-        return library_->error("version of the driver", rc);
+        return library_->error("get the driver version", rc);
     return buffer_text(buffer);
 }
 
 Result<unsigned> Nvml::count() const {
     unsigned count = 0;
-    if (int rc = library_->count(&count); rc != kSuccess) return library_->error("count of GPUs", rc);
+    if (int rc = library_->count(&count); rc != kSuccess) return library_->error("get the GPU count", rc);
     if (count > kGpusMax)
-        return make_error(Code::Internal, "count of GPUs: the driver says {}, expected at most {}", count,
-                          kGpusMax);
+        return make_error(Code::Internal, "the driver reports {} GPUs, expected at most {}", count, kGpusMax);
     return count;
 }
 
@@ -346,7 +346,8 @@ Result<std::vector<Gpu>> Nvml::Library::instances(Device device, const Gpu& whol
         if (auto all = memory_of(memory, instance)) part.memory_mib = mib(all->total);
         const auto gpu = number(gpu_instance, instance), compute = number(compute_instance, instance);
         if (!gpu || !compute)
-            return make_error(Code::Internal, "{}: the driver does not tell its ids", part.uuid);
+            return make_error(Code::Internal, "{}: the driver does not report its MIG instance IDs",
+                              part.uuid);
         part.mig = Gpu::Instance{*gpu, *compute};
         out.push_back(std::move(part));
     }

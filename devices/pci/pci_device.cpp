@@ -19,8 +19,8 @@ Status PciDevice::set_config(std::string_view msgpack) {
     for (size_t i = 0; i < config.rules.size(); ++i) {
         DROVER_CHECK(check_rule(config.rules[i]).context(fmt::format("rule[{}]", i)));
         if (!names.insert(config.rules[i].name).second)
-            return make_error(Code::InvalidArgument, "rule[{}]: name: another rule has {:?} already", i,
-                              config.rules[i].name);
+            return make_error(Code::InvalidArgument, "rule[{}]: name: {:?} is already used by another rule",
+                              i, config.rules[i].name);
     }
     const std::lock_guard lock(mutex_);
     config_ = std::move(config);

@@ -113,7 +113,7 @@ Status check_rule(const PciRule& rule) {
     if (by_pci != rule.paths.empty())
         return make_error(
             Code::InvalidArgument,
-            "expected either paths or some of vendor_id, device_id, class_id and driver, found {}",
+            "expected either paths or at least one of vendor_id, device_id, class_id and driver, found {}",
             by_pci ? "both" : "neither");
     for (const auto& [key, text, fewest, most] :
          {std::tuple("vendor_id", rule.vendor_id, 4u, 4u), std::tuple("device_id", rule.device_id, 4u, 4u),
@@ -127,7 +127,7 @@ Status check_rule(const PciRule& rule) {
     }
     for (const auto& path : rule.paths)
         if (!path.starts_with("/dev/") || path.find("..") != path.npos)
-            return make_error(Code::InvalidArgument, "paths: expected one below /dev, found {:?}", path);
+            return make_error(Code::InvalidArgument, "paths: expected a path under /dev, found {:?}", path);
     if (!rule.cdi_kind.empty()) DROVER_CHECK(cdi::check_kind(rule.cdi_kind).context("cdi_kind"));
     if (rule.replicas < 1 || rule.replicas > sdk::DeviceSharing::kReplicasMax)
         return make_error(Code::InvalidArgument, "replicas: expected 1 to {}, found {}",

@@ -219,7 +219,7 @@ TEST(Capabilities, DefaultsAddsAndDrops) {
     EXPECT_TRUE(task_capabilities({"all"}, {"sys_admin"}, {}));
     auto unknown = task_capabilities(default_capabilities(), {}, {"flying"});
     ASSERT_FALSE(unknown);
-    EXPECT_EQ(unknown.error().message(), "cap_drop: \"flying\" is no capability");
+    EXPECT_EQ(unknown.error().message(), "cap_drop: \"flying\" is not a Linux capability");
 }
 
 }  // namespace

@@ -70,7 +70,7 @@ Result<std::set<std::string>> parse(const std::vector<std::string>& list, std::s
         } else if (known_capabilities().count(name)) {
             out.insert(name);
         } else {
-            return make_error(Code::InvalidArgument, "{}: \"{}\" is no capability", where, text);
+            return make_error(Code::InvalidArgument, "{}: \"{}\" is not a Linux capability", where, text);
         }
     }
     return out;

@@ -411,7 +411,9 @@ Error ContainerDriver::explain(Error error, const std::string& task_id) {
     error = explain_launch(std::move(error), bundle_dir(task_id));
     std::string told = error.message();
     if (told.find("mkdir ") == std::string::npos || !ends_with(told, "read-only file system")) return error;
-    told += " (below the machine's directories a mount needs one that exists, or readonly_rootfs = false)";
+    told +=
+        " (a mount point inside a host directory must already exist; create it, or set readonly_rootfs = "
+        "false)";
     return Error(error.code(), told, error.retry());
 }
 

@@ -137,7 +137,7 @@ cgroup::Limits container_cgroup_limits(cgroup::Limits limits) {
 Error explain_launch(Error error, const std::string& dir) {
     std::string told = last_error(join_path(dir, "log"));
     if (told.empty() && ends_with(error.message(), "exited with code 137"))
-        told = "the runtime was killed; is the memory too little to start one?";
+        told = "the runtime was killed; the task's memory limit may be too low";
     return told.empty() ? error : Error(error.code(), "start container: " + told, error.retry());
 }
 
@@ -200,7 +200,7 @@ Status delete_container(const std::string& runtime, const std::string& dir, cons
                                               "--force", container_id(task_id)},
                                              {.timeout_ns = kRuntimeNs}));
         if (deleted.exit_code != 0)
-            log::warn("runtime", "the runtime's delete failed",
+            log::warn("runtime", "the runtime failed to delete a container",
                       {{"task", task_id}, {"output", trim(deleted.both())}});
     }
     return {};

@@ -77,7 +77,8 @@ Status add_mounts(const sdk::TaskConfig& task, std::vector<BindMount>& mounts) {
     const auto first = static_cast<ptrdiff_t>(mounts.size());
     for (const sdk::Mount& mount : task.mounts) {
         if (mount.task_path.empty() || mount.task_path[0] != '/')
-            return make_error(Code::InvalidArgument, "mount: \"{}\" is no absolute path", mount.task_path);
+            return make_error(Code::InvalidArgument, "mount: \"{}\" is not an absolute path",
+                              mount.task_path);
         if (!path_exists(mount.host_path))  // trusted path: from the agent
             return make_error(Code::NotFound, "mount {}: \"{}\" does not exist", mount.task_path, mount.host_path);
         DROVER_TRY(auto options, propagation(mount.propagation_mode));
@@ -102,7 +103,8 @@ Status add_confinement(const IsolationTaskConfig& config, const IsolationPluginC
         DROVER_TRY(bundle.seccomp, load_seccomp_profile(plugin.seccomp_profile));
     }
     if (!config.userns_mode.empty() && config.userns_mode != "host")
-        return make_error(Code::InvalidArgument, "userns_mode: expected \"host\" or nothing, found \"{}\"",
+        return make_error(Code::InvalidArgument,
+                          "userns_mode: expected \"host\" or an empty string, found \"{}\"",
                           config.userns_mode);
     if (config.userns_mode == "host") return {};
     DROVER_TRY(bundle.id_map, parse_id_map(plugin.userns_host_ids));
@@ -117,7 +119,8 @@ Status add_confinement(const IsolationTaskConfig& config, const IsolationPluginC
                           "pid_mode and ipc_mode \"host\" need userns_mode = \"host\": tasks have user namespaces");
     for (uint64_t id : {bundle.uid, bundle.gid})
         if (id >= bundle.id_map->count)
-            return make_error(Code::InvalidArgument, "user: id {} is not among the {} of the task's user namespace", id,
+            return make_error(Code::InvalidArgument,
+                              "user: ID {} is outside the task's user namespace, which maps {} IDs", id,
                               bundle.id_map->count);
     return {};
 }
@@ -129,7 +132,7 @@ Result<Device> device_node(const sdk::DeviceNode& node) {
     // trusted path: from the agent
     if (::stat(node.host_path.c_str(), &info) != 0) return Error::from_errno("device " + node.host_path);
     if (!S_ISCHR(info.st_mode) && !S_ISBLK(info.st_mode))
-        return make_error(Code::InvalidArgument, "device {}: is no device node", node.host_path);
+        return make_error(Code::InvalidArgument, "device {}: is not a device node", node.host_path);
     return Device{.path = node.task_path,
                   .type = S_ISBLK(info.st_mode) ? 'b' : 'c',
                   .major = major(info.st_rdev),
@@ -157,8 +160,8 @@ Result<HostView> task_root(const sdk::TaskConfig& task, const IsolationTaskConfi
     for (const std::string& base : plugin.image_paths)
         if (auto real = real_path(base); real && starts_with(*path + "/", *real + "/")) return image_view(*path);
     return make_error(Code::PermissionDenied,
-                      "image_dir: \"{}\" is neither in the task's local directory nor below one of the agent's "
-                      "plugin config's image_paths",
+                      "image_dir: \"{}\" is neither in the task's local directory nor under the image_paths "
+                      "of the agent's plugin config",
                       *path);
 }
 

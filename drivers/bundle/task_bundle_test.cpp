@@ -57,7 +57,8 @@ TEST(TaskBundle, MountsNoLinkThatATaskPutInPlaceOfTheLogs) {
     t.alloc_dir = dir;
     ASSERT_TRUE(make_dirs(t.shared_alloc_dir()));
     ASSERT_EQ(::symlink("/etc", (t.shared_alloc_dir() + "/logs").c_str()), 0);
-    EXPECT_NE(make(t).error().message().find("is no directory"), std::string::npos);
+    EXPECT_NE(make(t).error().message().find("is not a directory: a task has replaced it"),
+              std::string::npos);
     ASSERT_TRUE(remove_tree(dir));
 }
 
@@ -196,12 +197,12 @@ TEST(TaskBundle, ErrorsNameTheField) {
     t.mounts = {{"/vol", "/no/such", false, "", "", ""}};
     EXPECT_EQ(make(t).error().message(), "mount /vol: \"/no/such\" does not exist");
     t.mounts = {{"vol", "/etc", false, "", "", ""}};
-    EXPECT_EQ(make(t).error().message(), "mount: \"vol\" is no absolute path");
+    EXPECT_EQ(make(t).error().message(), "mount: \"vol\" is not an absolute path");
     t.mounts = {{"/vol", "/etc", false, "sideways", "", ""}};
     EXPECT_NE(make(t).error().message().find("found \"sideways\""), std::string::npos);
     t.mounts = {};
     t.devices = {{"/dev/x", "/etc/passwd", ""}};
-    EXPECT_EQ(make(t).error().message(), "device /etc/passwd: is no device node");
+    EXPECT_EQ(make(t).error().message(), "device /etc/passwd: is not a device node");
 }
 
 TEST(TaskBundle, CommandsAreLookedForInTheTasksView) {

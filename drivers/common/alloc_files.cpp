@@ -30,8 +30,8 @@ Status check_task_dirs(const sdk::TaskConfig& task) {
         const auto found = alloc->find(path);
         if (!found && found.error().code() != Code::NotFound) return found.error();
         if (found && !S_ISDIR(found->mode))
-            return make_error(Code::InvalidArgument,
-                              "{} is no directory: a task has put something in its place", found->path);
+            return make_error(Code::InvalidArgument, "{} is not a directory: a task has replaced it",
+                              found->path);
     }
     return {};
 }

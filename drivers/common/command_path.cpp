@@ -118,8 +118,8 @@ Status check_format(const std::string& task_path, const Directory::Entry& file) 
         const uint16_t machine = static_cast<uint16_t>(head[EI_DATA] == ELFDATA2MSB ? head[18] << 8 | head[19]
                                                                                    : head[19] << 8 | head[18]);
         if (machine == kMachine || machine == kMachine32 || has_binfmt_handlers()) return {};
-        return make_error(Code::InvalidArgument, "command \"{}\": is a program for {}, this machine is {}", task_path,
-                          machine_name(machine), machine_name(kMachine));
+        return make_error(Code::InvalidArgument, "command \"{}\": is built for {}, but this machine is {}",
+                          task_path, machine_name(machine), machine_name(kMachine));
     }
     if (has_binfmt_handlers()) return {};
     return make_error(Code::InvalidArgument, "command \"{}\": is neither a program nor a script that begins with #!",
@@ -162,10 +162,10 @@ Status check(const std::string& task_path, const std::vector<ViewEntry>& view, c
                           task_path);
     DROVER_CHECK(check_format(task_path, *file));
     if (!user || file->owner.uid == 0 || file->owner.uid == *user) return {};
-    return make_error(
-        Code::PermissionDenied,
-        "command \"{}\": belongs to user {}, and user {} runs only programs of root's and his own", task_path,
-        file->owner.uid, *user);
+    return make_error(Code::PermissionDenied,
+                      "command \"{}\": belongs to user {}, and user {} may run only its own programs and "
+                      "those owned by root",
+                      task_path, file->owner.uid, *user);
 }
 
 // A relative path must stay below where it starts, whatever its ".." do.

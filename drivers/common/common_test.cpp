@@ -310,7 +310,8 @@ TEST(Users, RangesOfIds) {
     for (uint64_t id : {0, 8, 99, 200}) EXPECT_FALSE(ids->contains(id)) << id;
     EXPECT_TRUE(IdRanges::parse(" ", "f"));
     for (const char* bad : {"a", "1-", "5-4", "1,,2", "1-4294967296"}) EXPECT_FALSE(IdRanges::parse(bad, "f")) << bad;
-    EXPECT_EQ(IdRanges::parse("1,x", "f").error().message(), "f: expected ids like \"0,100-199\", found \"x\"");
+    EXPECT_EQ(IdRanges::parse("1,x", "f").error().message(),
+              "f: expected IDs such as \"0,100-199\", found \"x\"");
 }
 
 }  // namespace

@@ -46,7 +46,7 @@ Status add_cpu_quota(const sdk::Resources& resources, int64_t cores, int64_t per
     const double fraction = resources.linux_resources.compute_fraction;
     if (fraction <= 0 || cores <= 0)
         return make_error(Code::FailedPrecondition,
-                          "cpu_hard_limit: the agent did not say which share of the machine the task has");
+                          "cpu_hard_limit: the agent did not send the task's share of the node's CPU");
     limits->cpu_period_us = static_cast<uint64_t>(period_us);
     // The kernel takes no quota below a millisecond.
     limits->cpu_quota_us = std::max<int64_t>(
@@ -71,7 +71,8 @@ Result<std::vector<sdk::ProcessRlimit>> parse_ulimits(const std::map<std::string
         if (kind == std::end(kRlimits)) {
             std::vector<std::string> known;
             for (const RlimitKind& k : kRlimits) known.push_back(k.name);
-            return make_error(Code::InvalidArgument, "ulimit: \"{}\" is none; there are {}", name, join(known, ", "));
+            return make_error(Code::InvalidArgument, "ulimit: unknown limit \"{}\" (allowed: {})", name,
+                              join(known, ", "));
         }
         const size_t colon = text.find(':');
         auto soft = limit_value(std::string_view(text).substr(0, colon));

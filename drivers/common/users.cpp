@@ -14,7 +14,8 @@ Result<IdRanges> IdRanges::parse(const std::string& text, std::string_view field
         auto first = parse_uint(trim(range.substr(0, dash)));
         auto last = dash == std::string_view::npos ? first : parse_uint(trim(range.substr(dash + 1)));
         if (!first || !last || *first > *last || *last > UINT32_MAX)
-            return make_error(Code::InvalidArgument, "{}: expected ids like \"0,100-199\", found \"{}\"", field, part);
+            return make_error(Code::InvalidArgument, "{}: expected IDs such as \"0,100-199\", found \"{}\"",
+                              field, part);
         out.ranges_.emplace_back(*first, *last);
     }
     return out;

@@ -33,7 +33,7 @@ Result<std::string> propagation(const std::string& mode) {
 // tasks mount.
 Result<std::string> host_path(const sdk::TaskConfig& task, const std::string& path,
                               const DockerPluginConfig& plugin, std::string_view field) {
-    if (path.empty()) return invalid(fmt::format("{}: the path on the host is empty", field));
+    if (path.empty()) return invalid(fmt::format("{}: the host path is empty", field));
     std::string found = path;
     if (path[0] != '/') {
         DROVER_TRY(found, path_in_alloc(task, path, field));
@@ -52,7 +52,7 @@ Result<std::string> host_path(const sdk::TaskConfig& task, const std::string& pa
         return Error(
             Code::PermissionDenied,
             fmt::format("{}: \"{}\" is a whole directory of the allocation, and volumes are not enabled on "
-                        "this agent; mount what is in it, such as \"local\", or set volumes.enabled",
+                        "this agent; mount a path inside it, such as \"local\", or set volumes.enabled",
                         field, path));
     DROVER_CHECK(check_not_private(task, found, field));
     return found;
@@ -88,7 +88,7 @@ Status add_volume(const sdk::TaskConfig& task, const std::string& text, const Do
         return invalid(fmt::format(
             "volumes: expected \"host:container\" or \"host:container:options\", found \"{}\"", text));
     if (parts[1][0] != '/')
-        return invalid(fmt::format("volumes: \"{}\" in \"{}\" is no absolute path", parts[1], text));
+        return invalid(fmt::format("volumes: \"{}\" in \"{}\" is not an absolute path", parts[1], text));
     const std::string options = labelled(parts.size() == 3 ? parts[2] : "", plugin);
     DROVER_CHECK(check_propagation(parts[1], options, config, plugin));
     if (!config.volume_driver.empty()) {
@@ -96,8 +96,8 @@ Status add_volume(const sdk::TaskConfig& task, const std::string& text, const Do
             DROVER_CHECK(check_volume_name(parts[0]).context("volumes"));
         else if (!plugin.volumes_enabled())
             return Error(Code::PermissionDenied,
-                         "volume_driver: volumes are not enabled on this agent; only its directories can be "
-                         "mounted (volumes.enabled)");
+                         "volume_driver: volumes are not enabled on this agent; only the allocation's "
+                         "directories can be mounted (volumes.enabled)");
         spec.binds.push_back({parts[0], parts[1], options});
         return {};
     }
@@ -120,11 +120,11 @@ Result<DockerMount> bind_mount(const sdk::TaskConfig& task, const DockerMount& m
 Result<DockerMount> job_mount(const sdk::TaskConfig& task, const DockerMount& mount,
                               const DockerPluginConfig& plugin, const ContainerFacts& facts) {
     if (mount.target.empty() || mount.target[0] != '/')
-        return invalid(fmt::format("mount: target: \"{}\" is no absolute path", mount.target));
+        return invalid(fmt::format("mount: target: \"{}\" is not an absolute path", mount.target));
     if (mount.type == "bind") return bind_mount(task, mount, plugin, facts);
     if (mount.type == "tmpfs") {
         if (!mount.source.empty())
-            return invalid(fmt::format("mount {}: a tmpfs has no source", mount.target));
+            return invalid(fmt::format("mount {}: a tmpfs mount must not have a source", mount.target));
         return mount;
     }
     if (mount.type != "volume")
@@ -137,7 +137,7 @@ Result<DockerMount> job_mount(const sdk::TaskConfig& task, const DockerMount& mo
     }
     if (mount.source.find('/') != std::string::npos)
         return invalid(
-            fmt::format("mount {}: source: \"{}\" is no volume's name", mount.target, mount.source));
+            fmt::format("mount {}: source: \"{}\" is not a valid volume name", mount.target, mount.source));
     // Any name is that of another job's volume, and a volume driver's options can name any path of the
     // machine.
     if (!plugin.volumes_enabled())
@@ -151,8 +151,9 @@ Status add_devices(const sdk::TaskConfig& task, const DockerTaskConfig& config, 
     auto add = [&](const std::string& outside, const std::string& within,
                    const std::string& permissions) -> Status {
         if (permissions.find_first_not_of("rwm") != std::string::npos)
-            return invalid(fmt::format(
-                "devices: cgroup_permissions: expected letters of \"rwm\", found \"{}\"", permissions));
+            return invalid(
+                fmt::format("devices: cgroup_permissions: expected a combination of r, w and m, found \"{}\"",
+                            permissions));
         if (!path_exists(outside))  // trusted path: existence check only
             return Error(Code::NotFound, fmt::format("devices: \"{}\" does not exist", outside));
         spec.devices.push_back(
@@ -222,7 +223,7 @@ Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
     }
     for (const sdk::Mount& mount : task.mounts) {
         if (mount.task_path.empty() || mount.task_path[0] != '/')
-            return invalid(fmt::format("mount: \"{}\" is no absolute path", mount.task_path));
+            return invalid(fmt::format("mount: \"{}\" is not an absolute path", mount.task_path));
         if (!path_exists(mount.host_path))  // trusted path: from the agent
             return Error(Code::NotFound,
                          fmt::format("mount {}: \"{}\" does not exist", mount.task_path, mount.host_path));

@@ -112,7 +112,7 @@ Status add_privileges(const DockerTaskConfig& config, const DockerPluginConfig& 
         auto profile = read_seccomp_file(value);
         if (!profile) return std::move(profile).error().context("security_opt");
         const auto parsed = try_parse_json(*profile);
-        if (!parsed.is_object()) return invalid(fmt::format("security_opt: {}: is no JSON object", value));
+        if (!parsed.is_object()) return invalid(fmt::format("security_opt: {}: is not a JSON object", value));
         options.push_back(std::string(kSeccomp) + dump_json_or_throw(parsed));
     }
     return {};
@@ -267,11 +267,11 @@ Status add_command(const DockerTaskConfig& config, ContainerSpec& spec) {
         for (const sdk::Value& item : *list) {
             if (!item.as_string())
                 return invalid(
-                    fmt::format("entrypoint: expected a list of text, found {}", item.kind_name()));
+                    fmt::format("entrypoint: expected a list of strings, found {}", item.kind_name()));
             spec.entrypoint.push_back(*item.as_string());
         }
     } else if (!config.entrypoint.is_null()) {
-        return invalid(fmt::format("entrypoint: expected text or a list of text, found {}",
+        return invalid(fmt::format("entrypoint: expected a string or a list of strings, found {}",
                                    config.entrypoint.kind_name()));
     }
     if (!config.command.empty()) spec.command.push_back(config.command);

@@ -50,7 +50,7 @@ Result<std::string> cgroup_of(const ContainerInfo& container) {
             path.resize(std::min(path.size(), path.find('/', at)));
         if (path.size() > 1) return path.substr(1);
     }
-    return make_error(Code::NotFound, "process {} is in no cgroup of its own", container.pid);
+    return make_error(Code::NotFound, "process {} does not have its own cgroup", container.pid);
 }
 
 }  // namespace
@@ -231,7 +231,7 @@ Result<ContainerInfo> DockerDriver::container_of(const TaskPtr& task) {
     look(*core, task);
     info = task->container();
     if (info.id.empty())
-        return Error(Code::Unavailable, "the docker daemon has not told about the task's container yet",
+        return Error(Code::Unavailable, "the docker daemon has not reported the task's container yet",
                      Retry::Yes);
     return info;
 }
@@ -291,7 +291,7 @@ Status DockerDriver::stop_task(const std::string& task_id, int64_t timeout_ns, c
         if (code != Code::Ok) look(*core, task);
         if (task->wait_exit(sent == "KILL" ? kKillNs : timeout_ns)) return {};
     }
-    return make_error(Code::DeadlineExceeded, "container {} still runs {} after it was killed", info.id,
+    return make_error(Code::DeadlineExceeded, "container {} is still running {} after it was killed", info.id,
                       format_duration(kKillNs))
         .with_retry(Retry::Yes);
 }
@@ -302,7 +302,7 @@ Status DockerDriver::destroy_task(const std::string& task_id, sdk::Force force) 
     auto found = find(task_id);
     if (found && !(*found)->container_ended()) {
         if (force == sdk::Force::No)
-            return make_error(Code::FailedPrecondition, "task {} still runs", task_id);
+            return make_error(Code::FailedPrecondition, "task {} is still running", task_id);
         DROVER_CHECK(stop_task(task_id, 0, "SIGKILL"));
     }
     // By the label, not by the id: a start that was cut off may have left one that nobody has seen.

@@ -31,7 +31,7 @@ void end_exec(Engine& engine, const std::string& exec_id) {
         if (process && still && !still->ended) sys::pidfd_signal(process.get(), SIGKILL);
         return;
     }
-    log::warn("docker", "exec: a program that nobody sees any more may still run", {{"exec", exec_id}});
+    log::warn("docker", "exec: the command of a closed session may still be running", {{"exec", exec_id}});
 }
 
 // The stream may end a moment before the daemon knows the exit code.
@@ -45,7 +45,7 @@ Result<sdk::ExitResult> exec_result(Engine& engine, const std::string& exec_id) 
             // Something it started holds the program; its output is over.
             end_exec(engine, exec_id);
             if (mono_now() > deadline + kSettleNs)
-                return make_error(Code::DeadlineExceeded, "exec: the program does not end");
+                return make_error(Code::DeadlineExceeded, "exec: the command did not exit");
         }
     }
 }
@@ -62,7 +62,7 @@ void pass_input(Engine& engine, const std::string& exec_id, http::Exchange& prog
             open = false;
         } else if (auto* size = std::get_if<sdk::TerminalSize>(&input)) {
             if (Status done = engine.resize_exec(exec_id, size->rows, size->columns); !done)
-                log::debug("docker", "terminal not resized", {{"error", done.error().message()}});
+                log::debug("docker", "cannot resize the terminal", {{"error", done.error().message()}});
         } else {
             return;
         }
@@ -108,7 +108,7 @@ Result<sdk::ExecOutput> DockerDriver::exec_task(const std::string& task_id,
         if (!bytes) {
             end_exec(*engine, id);
             if (bytes.error().code() == Code::DeadlineExceeded)
-                return make_error(Code::DeadlineExceeded, "exec: no end after {}",
+                return make_error(Code::DeadlineExceeded, "exec: timed out after {}",
                                   format_duration(timeout_ns));
             return std::move(bytes.error()).context("docker daemon");
         }

@@ -95,7 +95,7 @@ Result<std::string> network_container(const sdk::TaskConfig& task) {
     if (found == labels.end())
         return make_error(
             Code::FailedPrecondition,
-            "the allocation's network {} was not made by the docker driver, a container cannot join it",
+            "the allocation's network {} was not created by the docker driver, so a container cannot join it",
             task.network_isolation->path);
     return found->second;
 }
@@ -118,7 +118,7 @@ Result<sdk::StartedTask> DockerDriver::start_task(const sdk::TaskConfig& task) {
     {
         std::lock_guard lock(mutex_);
         if (tasks_.count(task.id) || !starting_.insert(task.id).second)
-            return make_error(Code::AlreadyExists, "task {} exists already", task.id);
+            return make_error(Code::AlreadyExists, "task {} already exists", task.id);
     }
     auto started = start_unknown(task);
     std::lock_guard lock(mutex_);
@@ -324,7 +324,7 @@ Status DockerDriver::remove_new_volumes(Core& core, const std::string& dir) {
     for (const std::string& volume : split(*noted, '\n')) {
         if (volume.empty()) continue;
         Status removed = core.engine->remove_volume(volume);
-        log::info(name(), "volume of a failed start removed",
+        log::info(name(), "removed a volume after a failed start",
                   {{"volume", volume}, {"result", removed ? "ok" : removed.error().message()}});
         if (!removed && removed.error().retry() == Retry::Yes) return removed;
     }
@@ -353,7 +353,8 @@ Result<std::string> DockerDriver::create_named(Core& core, const sdk::TaskConfig
         // Without the task label it is Nomad's, from before the node was migrated.
         if (label(kAllocLabel) != task.alloc_id || (label(kTaskLabel).empty() && other->running))
             return make_error(Code::FailedPrecondition,
-                              "the name {} is taken by container {}, which is not drover's", name, other->id);
+                              "the name {} is taken by container {}, which drover does not manage", name,
+                              other->id);
         // An ended one that its host still knows keeps its name, and so does one that cannot be removed yet.
         const bool known = find(label(kTaskLabel)).has_value();
         if (!known)
@@ -454,7 +455,8 @@ Status DockerDriver::recover_task(const sdk::TaskHandle& handle) {
     }
     adopt(*core, std::move(record), info);
     if (adopted) core->watch->poke_chores();
-    log::info(name(), "task recovered", {{"task", id}, {"container", info ? info->id : "daemon is away"}});
+    log::info(name(), "task recovered",
+              {{"task", id}, {"container", info ? info->id : "unknown (daemon unreachable)"}});
     return {};
 }
 

@@ -48,7 +48,7 @@ TEST(Engine, SpeaksWhatTheDaemonKnows) {
     EXPECT_EQ(*choose_api("1.24", "1.43"), "1.43");
     EXPECT_EQ(*choose_api("", "1.41"), "1.41");
     EXPECT_EQ(choose_api("1.60", "1.70").error().message(),
-              "docker daemon: speaks API 1.60 to 1.70, this driver 1.25 to 1.44");
+              "docker daemon: supports API versions 1.60 to 1.70, but this driver needs 1.25 to 1.44");
     EXPECT_FALSE(choose_api("1.12", "1.24"));
     EXPECT_FALSE(choose_api("1.24", "none"));
 }

@@ -58,7 +58,7 @@ void DockerDriver::look(Core& core, const TaskPtr& task) {
             {.exit_code = -1,
              .signal = 0,
              .oom_killed = false,
-             .error = "the task's end was not seen: its " + removed_externally(task->container().id)},
+             .error = "the task's exit status is unknown: its " + removed_externally(task->container().id)},
             unix_now());
     }
     task->seen(*info);
@@ -69,7 +69,7 @@ void DockerDriver::look(Core& core, const TaskPtr& task) {
                          {.exit_code = -1,
                           .signal = 0,
                           .oom_killed = false,
-                          .error = fmt::format("its container {} was made but never started", info->id)},
+                          .error = fmt::format("its container {} was created but never started", info->id)},
                          unix_now());
     sdk::ExitResult result = exit_of(*info);
     if (info->status == "removing" && result.exit_code != 0) result.error = removed_externally(info->id);
@@ -127,7 +127,8 @@ int64_t DockerDriver::chores(Core& core) {
         }
     }
     for (const TaskPtr& task : overdue) {
-        log::warn(name(), "a task's log is not written to its end", {{"task", task->record.task_id}});
+        log::warn(name(), "the end of a task's log has not been written yet",
+                  {{"task", task->record.task_id}});
         task->publish();
     }
     for (const TaskPtr& task : all_tasks()) {

@@ -52,7 +52,8 @@ Error error_of(int status, const std::string& body) {
 
 Result<json> parse(const std::string& text) {
     json value = try_parse_json(text);
-    if (value.is_discarded()) return make_error(Code::Internal, "docker daemon: the answer is no JSON");
+    if (value.is_discarded())
+        return make_error(Code::Internal, "docker daemon: the response is not valid JSON");
     return value;
 }
 
@@ -76,7 +77,8 @@ int minor_of(const std::string& version) {
 Result<std::string> choose_api(const std::string& oldest, const std::string& newest) {
     const int chosen = std::min(minor_of(newest), kApiMinorMax);
     if (chosen < std::max(minor_of(oldest), kApiMinorMin))
-        return make_error(Code::FailedPrecondition, "docker daemon: speaks API {} to {}, this driver 1.{} to 1.{}",
+        return make_error(Code::FailedPrecondition,
+                          "docker daemon: supports API versions {} to {}, but this driver needs 1.{} to 1.{}",
                           oldest, newest, kApiMinorMin, kApiMinorMax);
     return fmt::format("1.{}", chosen);
 }

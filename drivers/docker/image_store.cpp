@@ -44,7 +44,7 @@ int64_t pull_timeout(const DockerTaskConfig& config, const DockerPluginConfig& p
 }
 
 Error pull_given_up(const ImageRef& image) {
-    return make_error(Code::Cancelled, "pull {}: given up, the task is to end", image.text());
+    return make_error(Code::Cancelled, "pull {}: cancelled, because the task is stopping", image.text());
 }
 
 // The sum of all layers' progress, told now and then.
@@ -239,7 +239,8 @@ Status ImageStore::pull(const ImageRef& image, const DockerTaskConfig& config,
     auto credentials = find_credentials(image.registry, to_image_request(config), to_image_settings(plugin));
     if (!credentials) {
         if (!config.auth_soft_fail) return std::move(credentials).error().context("pull " + name);
-        tell("No credentials for " + image.registry + ", trying without: " + credentials.error().message(),
+        tell("No credentials for " + image.registry +
+                 ", pulling anonymously: " + credentials.error().message(),
              {{"image", name}});
         credentials = Credentials();
     }

@@ -81,7 +81,8 @@ class LogCollector::Stream {
     // What was not committed is read again when there is room.
     void cannot_keep(const Error& error, int64_t now) {
         if (!std::exchange(told_, true))
-            log::warn("docker", "cannot keep a task's log", {{"task", task_id_}, {"error", error.message()}});
+            log::warn("docker", "cannot store a task's log",
+                      {{"task", task_id_}, {"error", error.message()}});
         spool_.reset();
         exchange_.reset();
         retry_at_ = now + kRetryMaxNs;

@@ -130,7 +130,7 @@ Result<bool> LogSpool::send(LogSource source, int out) {
         if (n > 0 || (n < 0 && errno == EINTR)) continue;
         if (n < 0 && errno == EAGAIN) return false;
         if (n == 0) return make_error(Code::DataLoss, "task's log spool: ends {} bytes early", left);
-        if (errno == EPIPE) return make_error(Code::Unavailable, "nobody reads the task's output");
+        if (errno == EPIPE) return make_error(Code::Unavailable, "the task's output FIFO has no reader");
         return Error::from_errno("task's output");
     }
     if (streams_[i].appended > kRotateBytes && streams_[i].appended == shared_->slot().end[i])

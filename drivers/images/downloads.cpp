@@ -68,7 +68,7 @@ class BlobDownload {
         uint64_t position = 0;
         if (reply->status() == 206) {
             if (!reply->header("content-range").starts_with(fmt::format("bytes {}-", size_)))
-                return lost("the response has another range than the request");
+                return lost("the response does not have the requested byte range");
             position = size_;
         } else if (const auto length = parse_uint(reply->header("content-length"));
                    length && *length != blob_.size) {

@@ -62,7 +62,7 @@ Result<std::string> import_name(const std::string& text) {
     DROVER_TRY(const ImageRef image, parse_image(text));
     if (!image.digest.empty())
         return make_error(Code::InvalidArgument,
-                          "expected a name with a tag, found {:?}; an import cannot prove a digest", text);
+                          "expected a name with a tag, found {:?}; an import cannot verify a digest", text);
     return fully_qualified(image).text();
 }
 

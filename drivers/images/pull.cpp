@@ -196,7 +196,8 @@ class Puller {
         DROVER_TRY(record_.parsed, parse_configuration(record_.configuration));
         for (const Blob& layer : manifest.layers) record_.blobs.push_back(layer.digest);
         if (record_.blobs.size() != record_.parsed.diff_ids.size())
-            return make_error(Code::DataLoss, "the manifest lists {} layers, but the image configuration {}",
+            return make_error(Code::DataLoss,
+                              "the manifest lists {} layers, but the image configuration lists {}",
                               record_.blobs.size(), record_.parsed.diff_ids.size());
         if (!record_.parsed.foreign_platform.empty())
             pull_.report(

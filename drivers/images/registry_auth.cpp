@@ -28,7 +28,7 @@ std::vector<std::string> keys_of(const std::string& registry) {
 
 Result<Credentials> from_helper(const std::string& helper, const std::string& registry) {
     if (helper.find('/') != std::string::npos)
-        return make_error(Code::InvalidArgument, "auth helper \"{}\": is a name, not a path", helper);
+        return make_error(Code::InvalidArgument, "auth helper \"{}\": expected a name, not a path", helper);
     const std::string program = "docker-credential-" + helper;
     DROVER_TRY(std::string found,
                find_command(program, "/usr/local/bin", "/usr/local/bin", search_path(), {{"/", "/"}}));
@@ -46,7 +46,7 @@ Result<Credentials> from_helper(const std::string& helper, const std::string& re
     out.password = text_at(value, "Secret");
     out.server = server;
     if (out.password.empty())
-        return make_error(Code::Unauthenticated, "auth helper {}: the answer has no Secret", program);
+        return make_error(Code::Unauthenticated, "auth helper {}: the response has no Secret field", program);
     // "<token>" as the name means that the secret is an identity token.
     if (out.username == "<token>") {
         out.identity_token = std::move(out.password);
@@ -81,7 +81,7 @@ Result<Credentials> from_config(const std::string& path, const std::string& regi
     if (!text) return std::move(text).error().context("auth config");
     json config = try_parse_json(*text);
     if (!config.is_object())
-        return make_error(Code::InvalidArgument, "auth config {}: is no JSON object", path);
+        return make_error(Code::InvalidArgument, "auth config {}: is not a JSON object", path);
     for (const std::string& key : keys_of(registry))
         if (std::string helper = text_at(config, "credHelpers", key.c_str()); !helper.empty())
             return from_helper(helper, registry);
@@ -135,7 +135,7 @@ FindCredentials with_mirror_credentials(std::string registry, Credentials creden
         const auto found = find_credentials(host, sdk::ImageRequest(), plugin);
         // A helper for one cloud's registries fails for every other host.
         if (!found)
-            log::warn("images", "no credentials for a mirror, trying without",
+            log::warn("images", "no credentials for a mirror, pulling anonymously",
                       {{"mirror", host}, {"error", found.error().message()}});
         return found.value_or(Credentials());
     };

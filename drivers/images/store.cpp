@@ -130,7 +130,8 @@ class Acquisition {
         const auto found = find_credentials(image_.registry, task_, plugin_);
         if (!found && !task_.auth_soft_fail) return found.error();
         if (!found)
-            report("No credentials for " + image_.registry + ", trying without: " + found.error().message());
+            report("No credentials for " + image_.registry +
+                   ", pulling anonymously: " + found.error().message());
         pull_.credentials = with_mirror_credentials(image_.registry, found.value_or(Credentials()), plugin_);
         return {};
     }

@@ -47,7 +47,8 @@ Status check_jar(const std::string& jar, const std::string& work_dir, const std:
     if (!fd) return {};  // the task's user may still be able to read it
     char magic[4] = {};
     if (::read(fd->get(), magic, sizeof magic) != sizeof magic || std::string_view(magic, 2) != "PK")
-        return make_error(Code::InvalidArgument, "jar_path: \"{}\" is no jar file (no zip archive)", path);
+        return make_error(Code::InvalidArgument, "jar_path: \"{}\" is not a JAR file (not a zip archive)",
+                          path);
     return {};
 }
 
@@ -98,7 +99,7 @@ Result<std::vector<std::string>> java_arguments(const sdk::TaskConfig& task, con
         DROVER_CHECK(check_class(config, work_dir, view));
         out.push_back(config.class_name);
     } else {
-        return make_error(Code::InvalidArgument, "jar_path, class: expected one of the two, found none");
+        return make_error(Code::InvalidArgument, "jar_path, class: expected one of the two, found neither");
     }
     out.insert(out.end(), config.args.begin(), config.args.end());
     return out;

@@ -75,7 +75,7 @@ TEST_F(JavaCommand, RefusesNamingTheField) {
     config_.jar_path = "/home/app.jar";  // not in the task's view
     EXPECT_EQ(command(), "jar_path: \"/home/app.jar\" does not exist");
     config_.jar_path = "local/text.jar";
-    EXPECT_EQ(command(), "jar_path: \"/local/text.jar\" is no jar file (no zip archive)");
+    EXPECT_EQ(command(), "jar_path: \"/local/text.jar\" is not a JAR file (not a zip archive)");
     config_.jar_path = "local/classes";
     EXPECT_EQ(command(), "jar_path: \"/local/classes\" is not a regular file");
     config_.class_name = "Main";
@@ -91,7 +91,7 @@ TEST_F(JavaCommand, RefusesNamingTheField) {
     config_.class_name = "-version";
     EXPECT_EQ(command(), "class: expected a name, found \"-version\"");
     config_ = {};
-    EXPECT_EQ(command(), "jar_path, class: expected one of the two, found none");
+    EXPECT_EQ(command(), "jar_path, class: expected one of the two, found neither");
 }
 
 TEST(JavaVersion, ReadsWhatJavaSays) {

@@ -12,7 +12,7 @@ char printable(char c) {
 }
 
 Error protocol_error(std::string_view what) {
-    return make_error(Code::DataLoss, "the guest broke the channel's protocol: {}", what);
+    return make_error(Code::DataLoss, "the guest violated the channel's protocol: {}", what);
 }
 
 // Returns the rest of the last line that contains `marker`.

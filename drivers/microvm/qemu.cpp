@@ -20,7 +20,8 @@ Status find_qemu(Machine& machine) {
     DROVER_TRY(const std::string program, find_tool("qemu-system-x86_64", "qemu-system-x86"));
     DROVER_TRY(machine.program, resolve_path(program));
     if (machine.program.starts_with("/usr/")) return {};
-    return make_error(Code::FailedPrecondition, "{} must be below /usr, because its jail has nothing else",
+    return make_error(Code::FailedPrecondition,
+                      "{} must be below /usr, because its jail contains no other host directory",
                       machine.program);
 }
 

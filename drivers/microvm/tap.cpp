@@ -213,8 +213,8 @@ Result<std::optional<Interface>> attach_tap(const Launch& launch, uint32_t owner
                           "expected one interface in the allocation's network, found {}",
                           found.addresses.size());
     for (const std::string& earlier : found.taps)
-        DROVER_CHECK(
-            remove_redirection(earlier, launch.tc).context("another VM has the allocation's network"));
+        DROVER_CHECK(remove_redirection(earlier, launch.tc)
+                         .context("another VM already uses the allocation's network"));
 
     Interface interface;
     std::tie(interface.name, interface.addresses) = *found.addresses.begin();

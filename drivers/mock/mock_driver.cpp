@@ -53,7 +53,7 @@ void end_process_after(Duration time) {
     if (time.count() <= 0) return;
     std::thread([time] {
         std::this_thread::sleep_for(time);
-        log::warn("mock_driver", "ending on request");
+        log::warn("mock_driver", "exiting on request");
         ::_exit(1);
     }).detach();
 }
@@ -170,7 +170,7 @@ Result<std::shared_ptr<MockTask>> MockDriver::add(const sdk::TaskConfig& task, M
     std::shared_ptr<MockTask> replaced;  // ended after the lock is free
     std::lock_guard lock(mutex_);
     auto& slot = tasks_[task.id];
-    if (slot && !replaces) return make_error(Code::AlreadyExists, "task {} exists already", task.id);
+    if (slot && !replaces) return make_error(Code::AlreadyExists, "task {} already exists", task.id);
     replaced = std::move(slot);
     slot = std::make_shared<MockTask>(task, std::move(config), started_unix_ns, begin);
     return slot;
@@ -298,7 +298,7 @@ Status MockDriver::destroy_task(const std::string& task_id, sdk::Force force) {
     if (!task) return task.error().code() == Code::NotFound ? Status() : Status(std::move(task).error());
     if (!(*task)->ended()) {
         if (force == sdk::Force::No && !fault("destroys_running"))
-            return make_error(Code::FailedPrecondition, "task {} still runs", task_id);
+            return make_error(Code::FailedPrecondition, "task {} is still running", task_id);
         (*task)->stop(0);
     }
     if (fault("remembers_destroyed")) return {};

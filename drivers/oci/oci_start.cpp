@@ -119,7 +119,7 @@ Result<images::Image> OciDriver::acquire_image(const sdk::TaskConfig& task, cons
 Result<sdk::StartedTask> OciDriver::start_task(const sdk::TaskConfig& task) {
     const auto start = std::make_shared<Start>();
     if (std::lock_guard lock(mutex_); !starts_.emplace(task.id, start).second)
-        return make_error(Code::AlreadyExists, "task {} exists already", task.id);
+        return make_error(Code::AlreadyExists, "task {} already exists", task.id);
     const std::stop_callback on_stop(sdk::current_call().stop, [&] { start->stop.request_stop(); });
     const sdk::ScopedCall call({start->stop.get_token(), sdk::current_call().deadline_ns});
     auto started = ProcessDriver::start_task(task);

@@ -41,7 +41,7 @@ Result<sdk::ExecOutput> guest_exec(const std::string& socket_dir, const std::vec
         arguments["arg"] = std::vector<std::string>(command.begin() + 1, command.end());
         DROVER_TRY(json started, client.call("guest-exec", std::move(arguments), answer_by()));
         if (!started.is_object() || !started.contains("pid"))
-            return make_error(Code::Internal, "the guest agent: guest-exec: no pid in the answer");
+            return make_error(Code::Internal, "the guest agent: guest-exec: the response has no PID");
         pid = started["pid"];
     }
     // A connection for each question: qemu's socket has one client at a time, and other programs may run
@@ -58,9 +58,10 @@ Result<sdk::ExecOutput> guest_exec(const std::string& socket_dir, const std::vec
             out.exit.exit_code = out.exit.signal != 0 ? 128 + out.exit.signal : number(*status, "exitcode");
             return out;
         }
-        if (stopped()) return make_error(Code::Cancelled, "nobody waits for \"{}\" any more", command[0]);
+        if (stopped())
+            return make_error(Code::Cancelled, "the call that runs \"{}\" was cancelled", command[0]);
         if (mono_now() >= deadline_ns)
-            return make_error(Code::DeadlineExceeded, "\"{}\" has not ended in time", command[0]);
+            return make_error(Code::DeadlineExceeded, "\"{}\" timed out", command[0]);
         if (!status) return std::move(status).error();
         sys::nap_ms(static_cast<int>(nap_ms.next()));
     }

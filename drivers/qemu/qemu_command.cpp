@@ -277,7 +277,7 @@ Result<std::string> find_emulator(const std::string& given, const QemuPluginConf
     }
     if (!plain) {
         if (name[0] == '/' && ::access(name.c_str(), X_OK) == 0) return name;  // trusted path: configured
-        return make_error(Code::NotFound, "emulator: \"{}\" is no program of this machine", name);
+        return make_error(Code::NotFound, "emulator: \"{}\" is not an executable on this machine", name);
     }
     if (auto found = find_program(name, search_path)) return *found;
     return make_error(Code::NotFound, "emulator: {} is not installed (looked in {})", name, search_path);

@@ -87,7 +87,7 @@ TEST_F(QemuCommand, BootsAKernelOfItsOwn) {
     expect_not(" -drive ");
     config_.initrd = "/etc/passwd";
     EXPECT_EQ(command(),
-              "initrd: \"/etc/passwd\" is outside of what is allowed: the allocation's directory and the "
+              "initrd: \"/etc/passwd\" is outside the allocation's directory and the "
               "plugin's image_paths");
 }
 

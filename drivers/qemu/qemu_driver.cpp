@@ -186,10 +186,9 @@ std::string QemuDriver::usable_accelerator(const sdk::TaskConfig& task, const st
             Status works = check_accelerator(emulator, "kvm", user);
             answer = {.why_not = works ? "" : works.error().message(),
                       .ask_again_ns = works ? INT64_MAX : mono_now() + kAskKvmAgainNs};
-            log::info(name(), "checked kvm",
-                      {{"emulator", emulator},
-                       {"user", task.user},
-                       {"result", works ? "it works" : answer.why_not}});
+            log::info(
+                name(), "checked kvm",
+                {{"emulator", emulator}, {"user", task.user}, {"result", works ? "usable" : answer.why_not}});
         }
         why = answer.why_not;
     }
@@ -360,7 +359,7 @@ Result<sdk::ExitResult> QemuDriver::exec_task_streaming(const std::string& task_
     DROVER_TRY(std::string dir, exec_socket_dir(task_id));
     if (request.tty)
         return make_error(Code::Unimplemented,
-                          "a guest agent has no terminals: use exec without one (-t=false)");
+                          "the guest agent does not support terminals; run exec with -t=false");
     // Input cannot be passed on, but the person may go away.
     std::atomic<bool> gone{false};
     std::thread reader([&] {

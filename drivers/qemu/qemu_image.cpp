@@ -67,14 +67,15 @@ Result<Header> read_header(const std::string& field, const Directory::Entry& fil
     DROVER_TRY(const UniqueFd fd, file.open(O_RDONLY).context(field));
     DROVER_TRY(std::string head, read_at(fd.get(), 0, 512));
     if (const char* other = foreign_format(head))
-        return make_error(Code::InvalidArgument,
-                          "{}: \"{}\" is a {} image; expected raw or qcow2 (qemu-img convert makes one)",
-                          field, path, other);
+        return make_error(
+            Code::InvalidArgument,
+            "{}: \"{}\" is a {} image; expected raw or qcow2 (convert it with qemu-img convert)", field, path,
+            other);
     if (head.size() < 104 || head.compare(0, 4, "QFI\xfb") != 0) return Header{"raw", ""};
     if (::fgetxattr(fd.get(), kFormatAttribute, nullptr, 0) > 0)
         return make_error(Code::PermissionDenied,
-                          "{}: \"{}\" has run as a raw image and begins as a qcow2 image now, which a guest may have "
-                          "written; if it was you: setfattr -x {} FILE",
+                          "{}: \"{}\" was used as a raw image but now has a qcow2 header, which a guest may "
+                          "have written; if you converted it, run: setfattr -x {} FILE",
                           field, path, kFormatAttribute);
     const uint64_t version = big_endian(head, 4, 4);
     if (version != 2 && version != 3)
@@ -87,8 +88,8 @@ Result<Header> read_header(const std::string& field, const Directory::Entry& fil
     const uint64_t offset = big_endian(head, 8, 8), size = big_endian(head, 16, 4);
     if (offset == 0) return Header{"qcow2", ""};
     if (size > kBackingNameMax)
-        return make_error(Code::InvalidArgument, "{}: \"{}\": a backing file's name of {} bytes", field, path,
-                          size);
+        return make_error(Code::InvalidArgument, "{}: \"{}\": the backing file's name is too long ({} bytes)",
+                          field, path, size);
     DROVER_TRY(std::string backing, read_at(fd.get(), offset, size));
     return Header{"qcow2", backing};
 }
@@ -103,11 +104,9 @@ Result<GuestFile> find_guest_file(const std::string& field, const std::string& p
         return make_error(Code::NotFound, "{}: \"{}\" does not exist", field, full);
     if (!real) return std::move(real).error().context(field);
     if (!inside(*real, allowed)) {
-        return make_error(
-            Code::PermissionDenied,
-            "{}: \"{}\"{} is outside of what is allowed: the allocation's directory and the plugin's "
-            "image_paths",
-            field, full, *real == full ? "" : fmt::format(" (which is \"{}\")", *real));
+        return make_error(Code::PermissionDenied,
+                          "{}: \"{}\"{} is outside the allocation's directory and the plugin's image_paths",
+                          field, full, *real == full ? "" : fmt::format(" (resolved to \"{}\")", *real));
     }
     DROVER_TRY(auto file, find_resolved(*real).context(field));
     if (!S_ISREG(file.mode))
@@ -127,13 +126,14 @@ Result<GuestFile> find_image(const std::string& field, const std::string& path, 
         static_cast<void>(::setxattr(image.files[0].proc_path().c_str(), kFormatAttribute, "raw", 3, 0));
     std::string below = image.path;
     for (int depth = 0; !header.backing.empty(); ++depth) {
-        const std::string name = fmt::format("{}: the image behind \"{}\"", field, below);
+        const std::string name = fmt::format("{}: the backing file of \"{}\"", field, below);
         if (depth == kBackingDepthMax)
-            return make_error(Code::InvalidArgument, "{}: more than {} images behind one another", name,
+            return make_error(Code::InvalidArgument, "{}: the backing chain has more than {} images", name,
                               kBackingDepthMax);
         // "nbd:...", "json:{...}", "ssh://...": qemu's own protocols reach anything.
         if (header.backing.substr(0, header.backing.find('/')).find(':') != std::string::npos)
-            return make_error(Code::PermissionDenied, "{}: \"{}\" is no plain path", name, header.backing);
+            return make_error(Code::PermissionDenied, "{}: \"{}\" is not a plain file path", name,
+                              header.backing);
         DROVER_TRY(GuestFile next,
                    find_guest_file(name, header.backing, below.substr(0, below.rfind('/')), allowed));
         below = next.path;

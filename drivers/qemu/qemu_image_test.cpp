@@ -77,7 +77,7 @@ TEST_F(QemuImage, ARawImageStaysOne) {
     put("alloc/vm/local/disk.img", "what a guest boots from");
     EXPECT_TRUE(find("local/disk.img"));
     put("alloc/vm/local/disk.img", qcow2(dir_ + "/images/base"));  // written by the guest
-    expect_refused("local/disk.img", Code::PermissionDenied, "has run as a raw image");
+    expect_refused("local/disk.img", Code::PermissionDenied, "was used as a raw image");
     ASSERT_EQ(::removexattr((dir_ + "/alloc/vm/local/disk.img").c_str(), "trusted.drover.image_format"), 0);
     EXPECT_TRUE(find("local/disk.img"));
 }
@@ -86,15 +86,15 @@ TEST_F(QemuImage, RefusesWhatLiesOutside) {
     put("images-of-others/disk.img", "x");
     expect_refused("local/none.img", Code::NotFound, dir_ + "/alloc/vm/local/none.img\" does not exist");
     expect_refused(dir_ + "/images-of-others/disk.img", Code::PermissionDenied,
-                   "is outside of what is allowed");
+                   "is outside the allocation's directory");
     expect_refused("../../images-of-others/disk.img", Code::PermissionDenied,
-                   "(which is \"" + dir_ + "/images-of-others/disk.img\")");
+                   "(resolved to \"" + dir_ + "/images-of-others/disk.img\")");
     ASSERT_EQ(
         ::symlink((dir_ + "/images-of-others/disk.img").c_str(), (dir_ + "/alloc/vm/local/file").c_str()), 0);
     expect_refused("local/file", Code::PermissionDenied,
-                   "(which is \"" + dir_ + "/images-of-others/disk.img\")");
+                   "(resolved to \"" + dir_ + "/images-of-others/disk.img\")");
     ASSERT_EQ(::symlink((dir_ + "/images-of-others").c_str(), (dir_ + "/alloc/vm/local/dir").c_str()), 0);
-    expect_refused("local/dir/disk.img", Code::PermissionDenied, "is outside of what is allowed");
+    expect_refused("local/dir/disk.img", Code::PermissionDenied, "is outside the allocation's directory");
     expect_refused("local", Code::InvalidArgument, "is not a regular file");
     ASSERT_EQ(::mkfifo((dir_ + "/alloc/vm/local/fifo").c_str(), 0600), 0);
     expect_refused("local/fifo", Code::InvalidArgument, "is not a regular file");
@@ -107,13 +107,14 @@ TEST_F(QemuImage, RefusesImagesThatReachFurther) {
     put("images/b", qcow2(dir_ + "/images/a"));  // not the first one, either
     expect_refused(dir_ + "/images/b", Code::PermissionDenied, dir_ + "/images-of-others/secret");
     put("images/c", qcow2("nbd:localhost:10809"));
-    expect_refused(dir_ + "/images/c", Code::PermissionDenied, "\"nbd:localhost:10809\" is no plain path");
+    expect_refused(dir_ + "/images/c", Code::PermissionDenied,
+                   "\"nbd:localhost:10809\" is not a plain file path");
     put("images/d", qcow2("json:{\"driver\":\"host_device\"}"));
-    expect_refused(dir_ + "/images/d", Code::PermissionDenied, "is no plain path");
+    expect_refused(dir_ + "/images/d", Code::PermissionDenied, "is not a plain file path");
     put("images/e", qcow2("", 4));
     expect_refused(dir_ + "/images/e", Code::PermissionDenied, "keeps its data in another file");
     put("images/f", qcow2("f"));  // behind itself
-    expect_refused(dir_ + "/images/f", Code::InvalidArgument, "more than 16 images behind one another");
+    expect_refused(dir_ + "/images/f", Code::InvalidArgument, "the backing chain has more than 16 images");
     put("images/g", qcow2("", 0, 1));
     expect_refused(dir_ + "/images/g", Code::InvalidArgument, "a qcow image of version 1");
     put("images/h", "# Disk DescriptorFile\nRW 1 FLAT \"/etc/shadow\" 0\n");

@@ -90,7 +90,7 @@ Status check_accelerator(const std::string& emulator, const std::string& acceler
     if (took.error().code() != Code::DeadlineExceeded) return std::move(took).error();
     return make_error(Code::FailedPrecondition, "a guest does not boot with {} on this machine within {}{}",
                       accelerator, rounded(limit),
-                      emulated ? ", with tcg it took " + rounded(*emulated) : "");
+                      emulated ? "; with tcg it took " + rounded(*emulated) : "");
 }
 
 }  // namespace drover::drivers

@@ -19,7 +19,7 @@ using nlohmann::json;
 constexpr size_t kLineMax = 64 << 20;
 
 Error silent(const std::string& peer) {
-    return make_error(Code::Unavailable, "{} does not answer", peer).with_retry(Retry::Yes);
+    return make_error(Code::Unavailable, "{} is not responding", peer).with_retry(Retry::Yes);
 }
 
 Status await(int fd, short events, int64_t deadline_ns, const std::string& peer) {
@@ -98,7 +98,7 @@ Result<std::string> QmpClient::line(int64_t deadline_ns) {
         }
         searched = received_.size();
         if (searched > kLineMax)
-            return make_error(Code::ResourceExhausted, "{}: an answer of more than {} MiB", peer_,
+            return make_error(Code::ResourceExhausted, "{}: the response is larger than {} MiB", peer_,
                               kLineMax >> 20);
         DROVER_CHECK(await(fd_.get(), POLLIN, deadline_ns, peer_));
         char buffer[16384];
@@ -117,12 +117,12 @@ Result<json> QmpClient::call(const std::string& command, json arguments, int64_t
         DROVER_TRY(std::string text, line(deadline_ns));
         json answer = try_parse_json(text);
         if (!answer.is_object())
-            return make_error(Code::Internal, "{}: {}: the answer is no object", peer_, command);
+            return make_error(Code::Internal, "{}: {}: the response is not a JSON object", peer_, command);
         if (auto found = answer.find("return"); found != answer.end()) return std::move(*found);
         if (auto found = answer.find("error"); found != answer.end()) {
             json told = found->is_object() ? found->value("desc", json()) : json();
             return make_error(Code::FailedPrecondition, "{}: {}: {}", peer_, command,
-                              told.is_string() ? told.get<std::string>() : "it failed");
+                              told.is_string() ? told.get<std::string>() : "unknown error");
         }  // anything else is an event
     }
 }

@@ -43,8 +43,8 @@ std::string id_of(const std::string& path) { return std::filesystem::path(path).
 // Why it cannot be used; empty when it can.
 std::string trouble(const std::string& path) {
     struct stat info {};
-    if (::stat(path.c_str(), &info) != 0) return path + " is not there";
-    if (!S_ISCHR(info.st_mode) && !S_ISBLK(info.st_mode)) return path + " is no device node";
+    if (::stat(path.c_str(), &info) != 0) return path + " does not exist";
+    if (!S_ISCHR(info.st_mode) && !S_ISBLK(info.st_mode)) return path + " is not a device node";
     return "";
 }
 

@@ -163,7 +163,7 @@ class Session {
         while (::waitpid(child_.pid, &status, 0) < 0 && errno == EINTR) {
         }
         if (!program_.pid_file.empty()) ::unlink(program_.pid_file.c_str());
-        if (cancelled_) return make_error(Code::Cancelled, "{}: the session was ended from outside", program_.command);
+        if (cancelled_) return make_error(Code::Cancelled, "{}: the session was cancelled", program_.command);
         const int signal = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
         return ExitResult{.exit_code = signal ? 128 + signal : WEXITSTATUS(status),
                           .signal = signal,
@@ -288,7 +288,8 @@ Result<ExecOutput> run_exec_captured(const ExecProgram& program, int64_t timeout
     Capture capture(timeout_ns, output_bytes_max);
     auto exit = run_exec(program, {}, capture);
     if (!exit && capture.timed_out())
-        return make_error(Code::DeadlineExceeded, "{}: no end after {}", program.command, format_duration(timeout_ns));
+        return make_error(Code::DeadlineExceeded, "{}: timed out after {}", program.command,
+                          format_duration(timeout_ns));
     DROVER_TRY(capture.output().exit, std::move(exit));
     return std::move(capture.output());
 }

@@ -300,7 +300,7 @@ TEST_F(ExecProcess, CapturesWithinBounds) {
     EXPECT_EQ(output->stderr_bytes, "done\n");
     output = run_exec_captured(shell("sleep 3600"), 100 * kMillisecond);
     ASSERT_FALSE(output);
-    EXPECT_EQ(output.error().message(), "/bin/sh: no end after 100ms");
+    EXPECT_EQ(output.error().message(), "/bin/sh: timed out after 100ms");
     EXPECT_EQ(output.error().code(), Code::DeadlineExceeded);
 }
 

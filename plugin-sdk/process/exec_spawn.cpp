@@ -105,7 +105,7 @@ Result<ExecEnds> make_exec_ends(bool tty, const std::optional<ProcessUser>& user
         if (!ends.child_in) return Error::from_errno("open the terminal's other end");
         // The program's user may open its own terminal.
         if (user && ::fchown(ends.child_in.get(), user->uid, static_cast<gid_t>(-1)) != 0)
-            return Error::from_errno("give the terminal away");
+            return Error::from_errno("change the terminal's owner");
         ends.in = UniqueFd(::fcntl(ends.out.get(), F_DUPFD_CLOEXEC, 0));
         if (!ends.in) return Error::from_errno("duplicate a descriptor");
     }

@@ -213,7 +213,7 @@ Result<StartedTask> ProcessDriver::start_task(const TaskConfig& config) {
     {
         std::lock_guard lock(mutex_);
         if (tasks_.contains(config.id) || !starting_.insert(config.id).second)
-            return make_error(Code::AlreadyExists, "task {} exists already", config.id);
+            return make_error(Code::AlreadyExists, "task {} already exists", config.id);
     }
     auto started = guarded("StartTask", config.id, [&] { return start(config); });
     std::lock_guard lock(mutex_);

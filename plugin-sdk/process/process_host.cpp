@@ -273,7 +273,10 @@ Result<std::shared_ptr<ProcessTask>> ProcessHost::recover(const std::string& tas
     DROVER_TRY(auto task, impl_->make_task(task_id, dir));
     // What earlier builds left: to take it for a task that never started would let its processes run unseen.
     if (path_exists(join_path(dir, "spec")))
-        return make_error(Code::FailedPrecondition, "{} is of an earlier build, which alone can take it over", dir);
+        return make_error(
+            Code::FailedPrecondition,
+            "{} was written by an earlier build of the plugin, and only that build can recover the task",
+            dir);
     auto summary = read_spec_summary(join_path(dir, shim::kTaskFile));
     if (summary && !summary->cgroup.empty()) {
         auto group = cgroup::Cgroup::open(summary->cgroup, cgroup::mounted(), summary->cgroup_overrides);

@@ -90,7 +90,7 @@ ExitResult exit_result(const ProcessStatus& status) {
                    .error = ""};
     if (status.phase == ProcessPhase::Lost) {
         out.exit_code = -1;  // nobody knows it; 0 would read as success
-        out.error = "the task's end was not seen: " + status.message;
+        out.error = "the task's exit status is unknown: " + status.message;
     }
     if (status.phase == ProcessPhase::StartFailed) out.error = status.message;
     return out;
@@ -153,7 +153,7 @@ Status ProcessTask::signal(int number) {
             // evil only for signals that count; all that tasks are sent in practice may come twice.
         }
         if (mono_now() > deadline)
-            return make_error(Code::Unavailable, "task {}: its shim does not answer", impl_->id);
+            return make_error(Code::Unavailable, "task {}: its shim is not responding", impl_->id);
         static_cast<void>(wait(5 * kMillisecond));  // the watch thread is getting another shim
     }
 }
@@ -179,7 +179,7 @@ Status ProcessTask::stop(int number, int64_t timeout_ns) {
         }
         if (mono_now() > kill_at + kShimAnswerNs)
             return make_error(Code::DeadlineExceeded,
-                              "task {} did not end, even after SIGKILL to its whole tree", impl_->id);
+                              "task {} did not exit, even after SIGKILL to all of its processes", impl_->id);
         static_cast<void>(wait(5 * kMillisecond));
     }
 }
@@ -198,7 +198,7 @@ Status ProcessTask::destroy(bool force) {
             if (send_request(fd->get(), shim::FrameType::Forget, nullptr, 0, kRequestId))
                 static_cast<void>(await_reply(fd->get(), kRequestId, kSecond));
         if (mono_now() > deadline)
-            return make_error(Code::DeadlineExceeded, "task {}: its shim does not end", impl_->id)
+            return make_error(Code::DeadlineExceeded, "task {}: its shim did not exit", impl_->id)
                 .with_retry(Retry::Yes);
         sys::nap_ms(2);
     }

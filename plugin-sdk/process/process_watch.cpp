@@ -91,7 +91,7 @@ void ProcessHost::Impl::sync_later(const std::shared_ptr<ProcessTask::Impl>& tas
 
 void ProcessHost::Impl::sync_end(const ProcessTask::Impl& task) {
     if (Status synced = sync_records(task.dir_fd.get()); !synced)
-        log::warn("process", "the exit record is not on disk",
+        log::warn("process", "cannot sync the exit record to disk",
                   {{"task", task.id}, {"error", synced.error().message()}});
 }
 
@@ -145,7 +145,8 @@ void ProcessHost::Impl::lose_connection(int fd) {
 void ProcessHost::Impl::end_what_is_left(const ProcessTask::Impl& task) {
     if (!task.group || shim_alive(task.dir_fd.get()) || task.group->procs().value_or(std::vector<pid_t>()).empty())
         return;
-    log::warn("process", "the shim is gone before what its task left, starting another", {{"task", task.id}});
+    log::warn("process", "the shim exited before the task's remaining processes, starting another",
+              {{"task", task.id}});
     if (auto spawned = shims->start(shim::Verb::Adopt, task.dir); !spawned)
         log::error("process", "cannot start a shim", {{"task", task.id}, {"error", spawned.error().message()}});
 }

@@ -37,7 +37,7 @@ Result<RemoteDriver::Table::TaskLock> RemoteDriver::Table::lock_task(const std::
     std::unique_lock lock(mutex);
     const auto holder = locked_.find(task_id);
     if (purpose == Purpose::Start && holder != locked_.end() && holder->second == Purpose::Start)
-        return make_error(Code::AlreadyExists, "task {} exists already", task_id);
+        return make_error(Code::AlreadyExists, "task {} already exists", task_id);
     const auto is_free = [&] { return !locked_.contains(task_id); };
     if (wait == Wait::Yes ? !unlocked_.wait(lock, current_call().stop, is_free) : !is_free())
         return retryable(
@@ -114,7 +114,7 @@ Result<std::vector<std::string>> RemoteDriver::Table::stored_ids() const {
 Result<StartedTask> RemoteDriver::Table::start(const TaskConfig& config) {
     resume_removals(config.node_id);
     DROVER_TRY(const TaskLock lock, lock_task(config.id, Purpose::Start, Wait::Yes));
-    if (attached(config.id)) return make_error(Code::AlreadyExists, "task {} exists already", config.id);
+    if (attached(config.id)) return make_error(Code::AlreadyExists, "task {} already exists", config.id);
     // A record exists if the host repeats the start, because the plugin crashed or the start failed.
     DROVER_TRY(TaskPtr task, load(config.id));
     if (task && task->record().unwanted) {
@@ -257,7 +257,8 @@ Status RemoteDriver::Table::destroy(const std::string& task_id, Force force) {
         DROVER_TRY(const bool submitted, find(task));
         if (submitted) {
             if (Status looked = look(task); !looked) return retryable(std::move(looked).error());
-            if (!task->ended()) return make_error(Code::FailedPrecondition, "task {} still runs", task_id);
+            if (!task->ended())
+                return make_error(Code::FailedPrecondition, "task {} is still running", task_id);
         }
     }
     return remove(task, kKillNs);
@@ -299,8 +300,8 @@ Status RemoteDriver::Table::remove_remote(const TaskPtr& task, int64_t patience_
             if (Status looked = look(task); !looked) return retryable(std::move(looked).error());
             if (!task->wait_for_exit(backoff.next()) &&
                 (mono_now() >= deadline_ns || !current_call().check()))
-                return retryable(
-                    make_error(Code::DeadlineExceeded, "task {} was killed and still runs", task->id()));
+                return retryable(make_error(Code::DeadlineExceeded, "task {} was killed but is still running",
+                                            task->id()));
         }
     }
     const std::string remote_id = task->record().remote_id;

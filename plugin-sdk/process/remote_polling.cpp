@@ -149,7 +149,7 @@ Status RemoteDriver::Table::look(const TaskPtr& task) {
         });
         if (status && status->ended) exit = status->exit;
         if (!status && status.error().code() == Code::NotFound)
-            exit = ExitResult{.error = "how it ended is unknown: " + status.error().message()};
+            exit = ExitResult{.error = "the task's exit status is unknown: " + status.error().message()};
         else if (!status)
             answered = status.error();
         if (!task->ended() && !shutdown_.stop_requested()) count_look(*task, answered);
@@ -266,7 +266,7 @@ Status RemoteDriver::Table::stop(const TaskPtr& task, int64_t timeout_ns, const 
     lock.lock();
     if (task->kill_error) return Error(*task->kill_error).context("send SIGKILL").with_retry(Retry::Yes);
     task->killing = false;  // the signal was lost or its call is blocked, so the next poll sends another
-    return make_error(Code::DeadlineExceeded, "task {} was killed and still runs after {}", task->id(),
+    return make_error(Code::DeadlineExceeded, "task {} was killed but is still running after {}", task->id(),
                       format_duration(kKillNs))
         .with_retry(Retry::Yes);
 }

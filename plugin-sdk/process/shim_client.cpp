@@ -58,10 +58,10 @@ Status read_exactly(int fd, void* data, size_t size, int64_t deadline) {
     char* at = static_cast<char*>(data);
     while (size > 0) {
         if (!readable_until(fd, deadline))
-            return make_error(Code::DeadlineExceeded, "the shim did not answer in time");
+            return make_error(Code::DeadlineExceeded, "the shim did not respond in time");
         ssize_t n = ::read(fd, at, size);
         if (n < 0 && errno == EINTR) continue;
-        if (n <= 0) return make_error(Code::Unavailable, "the shim has gone away");
+        if (n <= 0) return make_error(Code::Unavailable, "the shim closed the connection");
         at += n;
         size -= static_cast<size_t>(n);
     }
@@ -85,15 +85,16 @@ Result<std::string> materialise_shim(const std::string& state_dir) {
         join_path(state_dir, fmt::format(".shim-{:016x}", fnv64(bytes.data(), bytes.size())));
     if (same_file_content(path, bytes)) return path;
     // Written under a name of its own and renamed: whoever is late replaces it by the same bytes.
-    DROVER_CHECK(write_file_durable(path, bytes, 0700).context("put the shim into place"));
+    DROVER_CHECK(write_file_durable(path, bytes, 0700).context("install the shim"));
     return path;
 }
 
 Result<shim::Record> read_record(int dir_fd) {
     const UniqueFd fd(::openat(dir_fd, shim::kTaskFile, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
-    if (!fd) return Error::from_errno("open the task's file");
+    if (!fd) return Error::from_errno("open the task's state file");
     shim::Records records = {};
-    if (::pread(fd.get(), &records, sizeof records, 0) < 0) return Error::from_errno("read the task's file");
+    if (::pread(fd.get(), &records, sizeof records, 0) < 0)
+        return Error::from_errno("read the task's state file");
     if (const shim::Record* newest = shim::newest_record(records)) return *newest;
     return make_error(Code::NotFound, "the task has no record");
 }
@@ -107,7 +108,7 @@ Result<shim::Record> read_end(int dir_fd) {
 Status sync_records(int dir_fd) {
     const UniqueFd fd(::openat(dir_fd, shim::kTaskFile, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
     if (fd ? ::fsync(fd.get()) == 0 : errno == ENOENT) return {};
-    return Error::from_errno("fsync of the task's file");
+    return Error::from_errno("sync the task's state file");
 }
 
 void forget_records(int dir_fd) {
@@ -193,15 +194,14 @@ Result<ShimServer::Started> ShimServer::start(shim::Verb verb, const std::string
         const int failed = errno;
         if (failed == EINTR) continue;
         orders_.reset();  // it was killed
-        if (tries == kLaunchTries) return Error::from_errno("order a shim", failed);
+        if (tries == kLaunchTries) return Error::from_errno("request a shim from the fork server", failed);
     }
 }
 
 Result<shim::Record> await_record(int fd, int64_t timeout_ns) {
     shim::Record record;
     DROVER_CHECK(read_exactly(fd, &record, sizeof record, mono_now() + timeout_ns));
-    if (!shim::record_ok(record))
-        return make_error(Code::DataLoss, "the shim sent something that is not a record");
+    if (!shim::record_ok(record)) return make_error(Code::DataLoss, "the shim sent an invalid record");
     return record;
 }
 
@@ -214,7 +214,7 @@ bool shim_alive(int dir_fd) {
 Result<UniqueFd> lock_task_dir(int dir_fd, int64_t timeout_ns) {
     for (const int64_t deadline = mono_now() + timeout_ns;; sys::nap_ms(2)) {
         UniqueFd fd(::openat(dir_fd, shim::kTaskFile, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
-        if (!fd) return Error::from_errno("open the task's file");
+        if (!fd) return Error::from_errno("open the task's state file");
         struct stat st {};
         if (::flock(fd.get(), LOCK_EX | LOCK_NB) == 0 && ::fstat(fd.get(), &st) == 0 && st.st_nlink > 0)
             return fd;
@@ -248,7 +248,7 @@ Result<shim::Record> await_reply(int fd, uint32_t id, int64_t timeout_ns) {
         shim::Record record;
         DROVER_CHECK(read_exactly(fd, &header, sizeof header, deadline));
         if (header.magic != shim::kFrameMagic || header.bytes != sizeof record)
-            return make_error(Code::DataLoss, "the shim's socket sent something that is not a frame");
+            return make_error(Code::DataLoss, "the shim sent an invalid frame");
         DROVER_CHECK(read_exactly(fd, &record, sizeof record, deadline));
         if (!shim::record_ok(record)) return make_error(Code::DataLoss, "the shim sent a damaged record");
         if (header.id != id) continue;

@@ -33,7 +33,7 @@ Result<int> parse_signal(std::string_view name) {
         const char* known = ::sigabbrev_np(number);
         if (known && text == known) return number;
     }
-    return make_error(Code::InvalidArgument, "\"{}\" is no signal", name);
+    return make_error(Code::InvalidArgument, "unknown signal \"{}\"", name);
 }
 
 }  // namespace drover::sdk

@@ -57,7 +57,7 @@ Status check(const ProcessSpec& spec) {
         if (!path.empty()) DROVER_CHECK(check_path(what, path));
     auto no_nul = [](const char* what, const std::string& value) -> Status {
         if (value.find('\0') == std::string::npos) return {};
-        return make_error(Code::InvalidArgument, "{} \"{}\" holds a NUL byte", what, value);
+        return make_error(Code::InvalidArgument, "{} \"{}\" contains a NUL byte", what, value);
     };
     DROVER_CHECK(no_nul("task id", spec.task_id));
     DROVER_CHECK(no_nul("command", spec.command));
@@ -153,7 +153,7 @@ using UseField = std::function<void(Tag, const char*)>;
 // The spec begins at `offset` of the file.
 Status each_field(const std::string& file, const UseField& use, size_t offset = shim::kSpecOffset) {
     DROVER_TRY(const std::string bytes, read_file(file, offset + shim::kSpecBytesMax));
-    if (bytes.size() < offset) return make_error(Code::DataLoss, "{}: cut short", file);
+    if (bytes.size() < offset) return make_error(Code::DataLoss, "{}: the file is truncated", file);
     shim::SpecReader reader;
     if (const char* wrong = reader.open(bytes.data() + offset, bytes.size() - offset))
         return make_error(Code::DataLoss, "{}: {}", file, wrong);

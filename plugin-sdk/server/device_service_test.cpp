@@ -33,20 +33,22 @@ TEST(DeviceGroups, SoundOnesPass) {
 TEST(DeviceGroups, RefusalsNameThePlace) {
     EXPECT_EQ(refusal([](DeviceGroup& g) { g.vendor = ""; }),
               "device group /gpu/X1: vendor, type and name are all required");
-    EXPECT_EQ(refusal([](DeviceGroup& g) { g.devices[1].id = ""; }), "device group acme/gpu/X1: a device has no id");
+    EXPECT_EQ(refusal([](DeviceGroup& g) { g.devices[1].id = ""; }),
+              "device group acme/gpu/X1: a device has no ID");
     EXPECT_EQ(refusal([](DeviceGroup& g) { g.devices[1].id = "a"; }),
-              "device group acme/gpu/X1: there are two devices \"a\"");
+              "device group acme/gpu/X1: duplicate device ID \"a\"");
     EXPECT_EQ(refusal([](DeviceGroup& g) { g.attributes["x"] = {}; }),
               "device group acme/gpu/X1: attribute x: has no value");
     EXPECT_EQ(refusal([](DeviceGroup& g) {
                   g.attributes["x"] = {true, "MiB"};
               }),
               "device group acme/gpu/X1: attribute x: only a number may have a unit, found \"MiB\"");
-    EXPECT_EQ(refusal([](DeviceGroup& g) { g.attributes["x"] = with_unit(1, "mib"); }),
-              "device group acme/gpu/X1: attribute x: \"mib\" is no unit that hosts know (MiB, GB/s, MHz, W, ...)");
+    EXPECT_EQ(
+        refusal([](DeviceGroup& g) { g.attributes["x"] = with_unit(1, "mib"); }),
+        "device group acme/gpu/X1: attribute x: unknown unit \"mib\" (expected MiB, GB/s, MHz, W, ...)");
     Status twice = wire::check_groups({sound(), sound()});
     ASSERT_FALSE(twice);
-    EXPECT_EQ(twice.error().message(), "device group acme/gpu/X1: there are two of this name");
+    EXPECT_EQ(twice.error().message(), "device group acme/gpu/X1: the group is listed more than once");
 }
 
 TEST(Units, AreHostsSpellings) {

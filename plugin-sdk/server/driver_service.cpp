@@ -102,7 +102,7 @@ DriverService::Reactor* DriverService::StartTask(Context* context, const driverp
     auto handler = [=, this]() -> Status {
         // It may have waited for its turn. An agent that has died meanwhile left nobody who knows of this
         // task, and the next one starts it under another id.
-        if (context->IsCancelled()) return make_error(Code::Cancelled, "whoever asked has gone");
+        if (context->IsCancelled()) return make_error(Code::Cancelled, "the caller cancelled the request");
         if (request->task().id().empty())
             return make_error(Code::InvalidArgument, "StartTask: task.id is not set");
         if (start->stop_requested())

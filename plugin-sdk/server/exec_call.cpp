@@ -30,8 +30,9 @@ void ExecCall::read_more() {
 // One message's content into the queue; with the lock held. False: it breaks the protocol.
 bool ExecCall::take(driverpb::ExecTaskStreamingRequest& request) {
     if (request.has_setup() == started_) {
-        broken_ = Error(Code::InvalidArgument, started_ ? "ExecTaskStreaming: setup came twice"
-                                                        : "ExecTaskStreaming: first message should always be setup");
+        broken_ = Error(Code::InvalidArgument,
+                        started_ ? "ExecTaskStreaming: received a second setup message"
+                                 : "ExecTaskStreaming: first message should always be setup");
         return false;
     }
     if (request.has_setup()) {
@@ -134,14 +135,14 @@ bool ExecCall::send(driverpb::ExecTaskStreamingResponse message) {
 Status ExecCall::write(std::string_view bytes, bool to_stderr) {
     if (bytes.empty()) {
         std::lock_guard lock(mutex_);
-        if (gone_ || broken_) return make_error(Code::Cancelled, "the exec session was ended from outside");
+        if (gone_ || broken_) return make_error(Code::Cancelled, "the exec session was cancelled");
     }
     while (!bytes.empty()) {
         const std::string_view chunk = bytes.substr(0, kChunkBytes);
         bytes.remove_prefix(chunk.size());
         driverpb::ExecTaskStreamingResponse message;
         (to_stderr ? message.mutable_stderr() : message.mutable_stdout())->set_data(std::string(chunk));
-        if (!send(std::move(message))) return make_error(Code::Cancelled, "the exec session was ended from outside");
+        if (!send(std::move(message))) return make_error(Code::Cancelled, "the exec session was cancelled");
     }
     return {};
 }

@@ -25,8 +25,8 @@ Result<HandshakeRequest> read_handshake_request(std::string_view kind, std::stri
     if (env(kCookieName) != std::optional<std::string>(kCookieValue)) {
         return make_error(
             Code::FailedPrecondition,
-            "This is the {} plugin \"{}\". It is not meant to be run by hand: put it into the agent's "
-            "plugin directory (plugin_dir), and the agent starts it and talks to it over a socket.",
+            "This is the {} plugin \"{}\". It is not meant to be run by hand: an agent starts it from its "
+            "plugin directory (plugin_dir). To add it there, use `drover plugin install`.",
             kind, name);
     }
     if (auto versions = env("PLUGIN_PROTOCOL_VERSIONS"); versions && !versions->empty()) {
@@ -35,8 +35,8 @@ Result<HandshakeRequest> read_handshake_request(std::string_view kind, std::stri
             offered |= trim(version) == std::to_string(kAppProtocol);
         if (!offered) {
             return make_error(Code::InvalidArgument,
-                              "PLUGIN_PROTOCOL_VERSIONS: the host offers \"{}\", this plugin speaks {}", *versions,
-                              kAppProtocol);
+                              "PLUGIN_PROTOCOL_VERSIONS: the host offers \"{}\", but this plugin supports {}",
+                              *versions, kAppProtocol);
         }
     }
     HandshakeRequest request;
@@ -61,7 +61,8 @@ Result<SocketDir> SocketDir::create(const HandshakeRequest& request) {
     std::string parent = request.socket_parent;
     if (parent.size() + kName.size() + 2 >= sizeof(sockaddr_un::sun_path)) parent = "/tmp";
     std::string dir = parent + std::string(kName);
-    if (!::mkdtemp(dir.data())) return Error::from_errno(fmt::format("make the socket's directory in {}", parent));
+    if (!::mkdtemp(dir.data()))
+        return Error::from_errno(fmt::format("create the socket's directory in {}", parent));
     SocketDir made(dir, gid);
     if (gid) {
         if (::chown(dir.c_str(), static_cast<uid_t>(-1), *gid) != 0) return Error::from_errno("chgrp " + dir);

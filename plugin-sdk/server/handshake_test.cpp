@@ -40,7 +40,8 @@ TEST(Handshake, ReadsWhatTheHostAsksFor) {
     request =
         read_handshake_request("driver", "exec", env({{kCookieName, kCookieValue}, {"PLUGIN_PROTOCOL_VERSIONS", "3"}}));
     ASSERT_FALSE(request);
-    EXPECT_EQ(request.error().message(), "PLUGIN_PROTOCOL_VERSIONS: the host offers \"3\", this plugin speaks 2");
+    EXPECT_EQ(request.error().message(),
+              "PLUGIN_PROTOCOL_VERSIONS: the host offers \"3\", but this plugin supports 2");
 }
 
 TEST(Handshake, SocketDirIsPrivateShortAndRemoved) {

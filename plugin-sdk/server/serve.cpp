@@ -108,7 +108,7 @@ int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
     const std::string version = plugin.identity.version();
     auto socket = SocketDir::create(request);
     if (!socket) {
-        log::error(name, "cannot make a socket", {{"error", socket.error().message()}});
+        log::error(name, "cannot create a socket", {{"error", socket.error().message()}});
         return 1;
     }
     // All of it outlives main(): calls may still be running when the process ends; tasks are not theirs to wait for.
@@ -142,17 +142,17 @@ int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
     }
     // Only now: a host dials at once.
     if (Status said = write_all(STDOUT_FILENO, handshake_line(socket->socket_path())); !said) {
-        log::error(name, "the host does not listen", {{"error", said.error().message()}});
+        log::error(name, "cannot write the handshake to stdout", {{"error", said.error().message()}});
         return 1;
     }
     ::setlinebuf(stdout);  // nothing flushes the buffer when the plugin exits
     release_pages();
-    log::debug(name, "plugin serves", {{"socket", socket->socket_path()}, {"version", version}});
+    log::debug(name, "plugin is serving", {{"socket", socket->socket_path()}, {"version", version}});
 
     uint64_t count = 0;
     while (::read(g_end_fd, &count, sizeof count) < 0 && errno == EINTR) {
     }
-    log::debug(name, "plugin ends");
+    log::debug(name, "plugin is exiting");
     return 0;
 }
 

@@ -259,9 +259,10 @@ bool limit_memory(Shim& shim) {
 const char* load_spec(Shim& shim, int* error_number) {
     Spec& spec = shim.spec;
     struct stat st {};
-    if (::fstat(shim.task_fd, &st) != 0) return *error_number = errno, "look at the spec";
+    if (::fstat(shim.task_fd, &st) != 0) return *error_number = errno, "stat the spec";
     spec.file_size = static_cast<size_t>(st.st_size);
-    if (spec.file_size <= kSpecOffset || spec.file_size > kSpecOffset + kSpecBytesMax) return "spec: size";
+    if (spec.file_size <= kSpecOffset || spec.file_size > kSpecOffset + kSpecBytesMax)
+        return "spec: invalid size";
     spec.file = ::mmap(nullptr, spec.file_size, PROT_READ, MAP_PRIVATE, shim.task_fd, 0);
     if (spec.file == MAP_FAILED) return *error_number = errno, "map the spec";
     if (const char* wrong = spec.reader.open(static_cast<char*>(spec.file) + kSpecOffset, spec.file_size - kSpecOffset))
@@ -329,7 +330,7 @@ const char* load_words(Shim& shim, int* error_number) {
             S_ISREG(st.st_mode) && st.st_uid == ::geteuid() && size > 0 && size <= kSpecBytesMax;
         if (ours) spec.words_map = ::mmap(nullptr, size, PROT_READ, MAP_PRIVATE, fd, 0);
         ::close(fd);
-        if (!ours) return "arguments and environment: not a file of ours";
+        if (!ours) return "arguments and environment: the file has the wrong type, owner or size";
         if (spec.words_map == MAP_FAILED) return *error_number = errno, "map the arguments and environment";
         if (const char* wrong = spec.words.open(spec.words_map, size)) return wrong;
     }
@@ -366,7 +367,7 @@ const char* open_fifos(Shim& shim, int* error_number) {
 }
 
 const char* launch(Shim& shim, int* error_number) {
-    if (::pipe2(failure_pipe, O_CLOEXEC | O_NONBLOCK) != 0) return *error_number = errno, "make a pipe";
+    if (::pipe2(failure_pipe, O_CLOEXEC | O_NONBLOCK) != 0) return *error_number = errno, "create a pipe";
     shim.record.started_ns = sys::unix_ns();
     shim.record.phase = shim.spec.pid_file ? Phase::Launching : Phase::Running;
     bool joined;
@@ -412,7 +413,8 @@ void launcher_done(Shim& shim, bool status_known, int wait_status) {
         if (pidfd >= 0) ::close(pidfd);
         if (status_known)
             return end_with(shim, Phase::StartFailed, "the launcher left no running process", 0);
-        return end_with(shim, Phase::Lost, "the launcher ended without its shim and left no process", 0);
+        return end_with(shim, Phase::Lost, "the launcher exited while its shim was dead, and left no process",
+                        0);
     }
     shim.pidfd = pidfd;
     shim.is_child = stat.parent == ::getpid();

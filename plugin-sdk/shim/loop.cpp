@@ -71,9 +71,9 @@ void begin_stop(Shim& shim, int number, uint32_t timeout_ms) {
 
 void handle(Shim& shim, Client& client, const FrameHeader& header, const char* payload) {
     if (header.version != kWireVersion)
-        return refuse(shim, client, header.id, "frame version not understood", EPROTO);
+        return refuse(shim, client, header.id, "unsupported frame version", EPROTO);
     if (header.bytes != request_bytes(header.type))
-        return refuse(shim, client, header.id, "frame size", EPROTO);
+        return refuse(shim, client, header.id, "invalid frame size", EPROTO);
     const bool settled = shim.ended() && shim.recorded && shim.tree_killed;
     switch (header.type) {
         case FrameType::Status:
@@ -161,7 +161,7 @@ void process_gone(Shim& shim) {
     if (shim.record.phase == Phase::Launching) return launcher_done(shim, known, wait_status);
     end_with(
         shim, known ? Phase::Exited : Phase::Lost,
-        known ? "" : "supervisor lost: the kernel did not tell the exit status to the shim that took over",
+        known ? "" : "supervisor lost: the kernel did not report the exit status to the shim that took over",
         0);
     if (known && WIFEXITED(wait_status)) shim.record.exit_code = WEXITSTATUS(wait_status);
     if (known && WIFSIGNALED(wait_status)) shim.record.signal = WTERMSIG(wait_status);
@@ -201,7 +201,7 @@ void settle(Shim& shim) {
     failpoint("answered");
     if (shim.durable || !due) return;
     shim.durable = ::fsync(shim.task_fd) == 0 || removed(shim);
-    if (!shim.durable) note(shim, "put the exit record on disk", errno);
+    if (!shim.durable) note(shim, "sync the exit record", errno);
 }
 
 // With us would go what the task wrote last, were we the only one that holds a FIFO: agent and logd may be away for

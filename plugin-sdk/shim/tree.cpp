@@ -149,7 +149,7 @@ void kill_tree(Shim& shim) {
         if (left == 0) return;
         // A zombie whose status we have yet to record still counts as a member: its turn comes after this.
         if (!shim.ended() && has_exited(shim)) return;
-        if (sys::mono_ns() > deadline) return note(shim, "kill: some processes are still there", 0);
+        if (sys::mono_ns() > deadline) return note(shim, "kill: some processes are still running", 0);
         sys::nap_ms(nap);
     }
 }

@@ -39,20 +39,20 @@ Verdict device_fingerprint(Bench& bench) {
         const std::string name = name_of(group.vendor, group.type, group.name);
         if (group.vendor.empty() || group.type.empty() || group.name.empty())
             return failed("group: expected vendor, type and name, found \"{}\"", name);
-        if (!names.insert(name).second) return failed("group {}: expected once, found again", name);
+        if (!names.insert(name).second) return failed("group {} is listed more than once", name);
         std::set<std::string> ids;
         for (const Device& device : group.devices) {
             if (device.id.empty())
-                return failed("group {}: expected an id for each device, found none", name);
+                return failed("group {}: expected an ID for each device, found none", name);
             if (!ids.insert(device.id).second)
-                return failed("group {}: expected unique ids, found \"{}\" twice", name, device.id);
+                return failed("group {}: expected unique IDs, found \"{}\" twice", name, device.id);
         }
         for (const auto& [key, attribute] : group.attributes)
             if (std::holds_alternative<std::monostate>(attribute.value))
                 return failed("group {}, attribute {}: expected a value, found none", name, key);
         count += ids.size();
     }
-    return passed("{} devices in {} groups", count, groups->size());
+    return passed("devices: {}, groups: {}", count, groups->size());
 }
 
 Verdict device_fingerprint_held(Bench& bench) {
@@ -60,7 +60,7 @@ Verdict device_fingerprint_held(Bench& bench) {
     const HeldStream seen = hold_stream(plugin->channel(), HostStream::DeviceFingerprint, kHoldNs);
     if (seen.ended && seen.messages == 0 && has_none(*seen.ended)) return skipped("{}", kNoDevice);
     if (seen.ended)
-        return failed("expected the stream to stay open (its end takes the devices away), found: {}",
+        return failed("expected the stream to stay open (closing it removes the devices), found: {}",
                       seen.ended->message());
     return {};
 }
@@ -78,9 +78,10 @@ Verdict reserve_each(Bench& bench) {
             if (!reserved) return std::move(reserved).error().context("Reserve of " + device.id);
             // Pure: a host that has died asks for the same again.
             auto again = reserve(plugin->channel(), {device.id});
-            if (!again) return std::move(again).error().context("Reserve of " + device.id + " once more");
+            if (!again) return std::move(again).error().context("Reserve of " + device.id + ", repeated");
             if (*again != *reserved)
-                return failed("Reserve of {} once more: expected the same answer, found another", device.id);
+                return failed("Reserve of {}, repeated: expected the same response, found a different one",
+                              device.id);
             for (const DeviceNode& node : reserved->devices)
                 if (node.cgroup_permissions.empty() ||
                     node.cgroup_permissions.find_first_not_of("rwm") != std::string::npos)
@@ -89,7 +90,7 @@ Verdict reserve_each(Bench& bench) {
             ++count;
         }
     if (count == 0) return skipped("{}", kNoDevice);
-    return passed("{} devices", count);
+    return passed("devices: {}", count);
 }
 
 // `check` judges one group: how many of its devices it has looked at, or what is wrong.
@@ -104,7 +105,7 @@ Verdict each_group(Bench& bench, std::string_view none,
                    check(group).context("group " + name_of(group.vendor, group.type, group.name)));
         count += seen;
     }
-    return count == 0 ? passed("{}", none) : passed("{} devices", count);
+    return count == 0 ? passed("{}", none) : passed("devices: {}", count);
 }
 
 Verdict device_health(Bench& bench) {
@@ -112,8 +113,7 @@ Verdict device_health(Bench& bench) {
         for (const Device& device : group.devices)
             if (!device.healthy && device.health_description.empty())
                 return make_error(Code::Internal,
-                                  "{} is unhealthy: expected a reason for the tasks that it ends, found none",
-                                  device.id);
+                                  "{} is unhealthy: expected a health description, found none", device.id);
         return group.devices.size();
     });
 }
@@ -149,13 +149,14 @@ Verdict reserve_shares(Bench& bench) {
         DROVER_TRY(const auto second,
                    reserve(plugin->channel(), {device->id}, share).context("a second share"));
         if (second != first)
-            return make_error(Code::Internal, "a second share of {}: expected the same answer, found another",
+            return make_error(Code::Internal,
+                              "a second share of {}: expected the same response, found a different one",
                               device->id);
         if (sharing.enforced && first == whole)
-            return make_error(
-                Code::Internal,
-                "shares are said to be enforced: expected a limit for the task, found what all of {} gets",
-                device->id);
+            return make_error(Code::Internal,
+                              "shares_enforced is declared: expected a limit for the task, found the same "
+                              "response as for all of {}",
+                              device->id);
         return size_t{1};
     });
 }
@@ -164,7 +165,7 @@ Verdict reserve_unknown(Bench& bench) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     auto reserved = reserve(plugin->channel(), {"no-such-device"});
     if (reserved) return failed("expected an error, found OK");
-    DROVER_CHECK(plugin->info().context("after Reserve of an unknown id"));
+    DROVER_CHECK(plugin->info().context("after Reserve of an unknown ID"));
     return {};
 }
 
@@ -182,7 +183,8 @@ Verdict device_figures(Bench& bench) {
     for (const DeviceGroupStats& group : samples.front())
         for (const auto& [id, figures] : group.instances) {
             const std::string name = name_of(group.vendor, group.type, group.name) + "/" + id;
-            if (!known.count(name)) return failed("expected figures of known devices, found {}", name);
+            if (!known.count(name))
+                return failed("expected statistics only for fingerprinted devices, found {}", name);
             if (figures.timestamp_unix_ns <= 0) return failed("{}: expected a timestamp, found none", name);
         }
     return {};
@@ -194,20 +196,19 @@ const std::vector<Check>& device_checks() {
     using enum CheckKind;
     using enum Needs;
     static const std::vector<Check> table = {
-        {"device/fingerprint", "The first message comes at once: groups with names, devices with unique ids",
-         Device, Plugin, device_fingerprint},
+        {"device/fingerprint", "The first fingerprint has named groups and unique device IDs", Device, Plugin,
+         device_fingerprint},
         {"device/fingerprint-held", "The fingerprint stream stays open", Device, Plugin,
          device_fingerprint_held},
-        {"device/reserve", "Each device can be reserved, again with the same answer", Device, Plugin,
+        {"device/reserve", "Each device can be reserved repeatedly, with the same response", Device, Plugin,
          reserve_each},
-        {"device/health", "An unhealthy device says why", Device, Plugin, device_health},
-        {"device/locality", "PCI addresses can be found in the machine's topology", Device, Plugin,
-         device_locality},
-        {"device/shares", "A shared device can be reserved in parts, with a limit where it promises one",
+        {"device/health", "An unhealthy device has a health description", Device, Plugin, device_health},
+        {"device/locality", "PCI addresses are well-formed", Device, Plugin, device_locality},
+        {"device/shares", "A shared device can be reserved in parts, with a limit if shares are enforced",
          Device, Plugin, reserve_shares},
-        {"device/reserve-unknown", "An unknown id is an error, and the plugin lives on", Device, Plugin,
+        {"device/reserve-unknown", "An unknown ID is an error, and the plugin keeps running", Device, Plugin,
          reserve_unknown},
-        {"device/stats", "Stats gives figures with times, of known devices only", Device, Plugin,
+        {"device/stats", "Statistics have timestamps, and name only known devices", Device, Plugin,
          device_figures},
     };
     return table;

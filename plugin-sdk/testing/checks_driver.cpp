@@ -61,7 +61,7 @@ Verdict fingerprint(Bench& bench) {
     DROVER_TRY(Fingerprint found, first.get().context("the first message of Fingerprint"));
     const int64_t took = mono_now() - begun;
     if (!in_time)
-        return failed("expected the first message at once, found it after {}", format_duration(took));
+        return failed("expected the first message within 5s, found it after {}", format_duration(took));
     if (!found.error.empty()) return failed("expected no error, found \"{}\"", found.error);
     for (const auto& [name, attribute] : found.attributes)
         if (std::holds_alternative<std::monostate>(attribute.value))
@@ -109,7 +109,7 @@ Verdict start(Bench& bench) {
     DROVER_TRY(StartedTask started, plugin->start_task(task).context("StartTask"));
     if (started.handle.config.id != task.id)
         return failed("handle.config.id: expected \"{}\", found \"{}\"", task.id, started.handle.config.id);
-    if (started.handle.version == 0) return failed("handle.version: expected one above 0, found 0");
+    if (started.handle.version == 0) return failed("handle.version: expected a version above 0, found 0");
     if (started.handle.state != TaskState::Running)
         return failed("handle.state: expected running, found {}", name_of(started.handle.state));
     return expect_running(bench, task.id, "after the start");
@@ -120,10 +120,11 @@ Verdict start_bad_config(Bench& bench) {
     task.msgpack_driver_config = "\xc1";
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     auto started = plugin->start_task(task);
-    if (started) return failed("expected an error for a config that is no msgpack, found a started task");
+    if (started)
+        return failed("expected an error for a config that is not valid msgpack, found a started task");
     if (looks_dead(started.error())) return failed("expected an error, found: {}", started.error().message());
     if (plugin->inspect_task(task.id))
-        return failed("expected nothing of the task to be left, found it by InspectTask");
+        return failed("expected the failed start to leave no task, but InspectTask found it");
     return {};
 }
 
@@ -132,7 +133,7 @@ Verdict start_twice(Bench& bench) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     DROVER_CHECK(plugin->start_task(task).context("StartTask"));
     auto again = plugin->start_task(task);
-    if (again) return failed("expected an error for an id that is running, found a second start");
+    if (again) return failed("expected an error for the ID of a running task, found a second start");
     if (looks_dead(again.error())) return failed("expected an error, found: {}", again.error().message());
     return expect_running(bench, task.id, "after a refused second start");
 }
@@ -145,7 +146,7 @@ Verdict wait_blocks(Bench& bench) {
     DROVER_CHECK(plugin->info());  // answered after it: the plugin has both
     if (eventually([&] { return wait->answered(); }, kHoldNs)) {
         auto exit = wait->result();
-        return failed("expected no answer while the task runs, found {}",
+        return failed("expected no response while the task runs, found {}",
                       exit ? text_of(*exit) : exit.error().message());
     }
     // A host that goes away is no reason to stop the task.
@@ -159,17 +160,16 @@ Verdict exit_code(Bench& bench) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     DROVER_TRY(auto exits,
                plugin->wait_many({id, id}, bench.options().call_timeout_ns, [] {}).context("WaitTask"));
-    DROVER_TRY(
-        ExitResult late,
-        plugin->wait_task(id, bench.options().call_timeout_ns).context("WaitTask once more, after the end"));
+    DROVER_TRY(ExitResult late, plugin->wait_task(id, bench.options().call_timeout_ns)
+                                    .context("a repeated WaitTask after the task exited"));
     exits.push_back(late);
     const ExitResult expected{
         .exit_code = ending(bench).exit_code, .signal = 0, .oom_killed = false, .error = ""};
     for (const ExitResult& exit : exits)
         if (exit != expected) return failed("expected {}, found {}", text_of(expected), text_of(exit));
-    DROVER_TRY(TaskStatus status, plugin->inspect_task(id).context("InspectTask after the end"));
+    DROVER_TRY(TaskStatus status, plugin->inspect_task(id).context("InspectTask after the task exited"));
     if (status.state != TaskState::Exited)
-        return failed("state after the end: expected exited, found {}", name_of(status.state));
+        return failed("state after the task exited: expected exited, found {}", name_of(status.state));
     const std::string& text = ending(bench).stdout_text;
     if (!text.empty() && !eventually([&] { return bench.printed(id).find(text) != std::string::npos; }))
         return failed("expected \"{}\" in the FIFO stdout_path, found \"{}\"", text,
@@ -185,7 +185,7 @@ Verdict stop(Bench& bench) {
     DROVER_CHECK(plugin->stop_task(id, 2 * kSecond, "").context("StopTask"));
     auto wait = plugin->begin_wait(id, kMinute);
     if (!eventually([&] { return wait->answered(); }, kSecond))
-        return failed("expected the task to have ended when StopTask answers, found it running");
+        return failed("expected the task to have exited when StopTask returns, found it running");
     DROVER_TRY(ExitResult exit, wait->result().context("WaitTask of a task that was stopped"));
     if (pid > 0 && Bench::lives(pid)) return failed("expected process {} to be gone, found it alive", pid);
     DROVER_CHECK(plugin->stop_task(id, 2 * kSecond, "").context("StopTask of a task that has ended"));
@@ -199,7 +199,7 @@ Verdict unknown_tasks(Bench& bench) {
                        bool ok_allowed) -> std::optional<Verdict> {
         if (status && !ok_allowed) return failed("{} of an unknown task: expected an error, found OK", rpc);
         if (!status && !answered(status.error()))
-            return failed("{} of an unknown task: expected an answer, found: {}", rpc,
+            return failed("{} of an unknown task: expected a response, found: {}", rpc,
                           status.error().message());
         return std::nullopt;
     };
@@ -244,29 +244,31 @@ const std::vector<Check>& driver_checks() {
     using enum CheckKind;
     using enum Needs;
     static const std::vector<Check> table = {
-        {"driver/capabilities", "Known isolation kinds and network modes", Driver, Plugin, capabilities},
-        {"driver/fingerprint", "The first message comes at once, and the driver is or soon becomes healthy",
-         Driver, Plugin, fingerprint},
+        {"driver/capabilities", "The isolation kind and network modes are known values", Driver, Plugin,
+         capabilities},
+        {"driver/fingerprint",
+         "The first fingerprint arrives within 5 s, and the driver is or soon becomes healthy", Driver,
+         Plugin, fingerprint},
         {"driver/fingerprint-held", "The fingerprint stream stays open", Driver, Plugin, fingerprint_held},
         {"driver/events-held", "The stream of task events stays open", Driver, Plugin, events_held},
-        {"driver/task-schema", "The task schema is a valid one and takes the tasks' config", Driver, Plugin,
+        {"driver/task-schema", "The task schema is valid and accepts the tasks' config", Driver, Plugin,
          task_schema},
-        {"driver/unknown-tasks", "Calls about unknown tasks are answered, and are errors where they must be",
+        {"driver/unknown-tasks", "Calls for unknown tasks return, with an error where one is required",
          Driver, Plugin, unknown_tasks},
-        {"driver/start", "StartTask answers with a handle, and the task runs", Driver, Tasks, start},
-        {"driver/start-bad-config", "A task config that is no msgpack is an error and leaves nothing", Driver,
-         Tasks, start_bad_config},
-        {"driver/start-twice", "An id that is running cannot be started again", Driver, Tasks, start_twice},
-        {"driver/wait-blocks", "WaitTask answers no earlier than the end; its cancellation stops nothing",
-         Driver, Tasks, wait_blocks},
-        {"driver/exit-code",
-         "WaitTask tells how the task ended, to everybody and again; output is in the FIFO", Driver, Tasks,
-         exit_code},
-        {"driver/stop", "StopTask answers once the task has ended, also for one that had", Driver, Tasks,
-         stop},
+        {"driver/start", "StartTask returns a handle, and the task runs", Driver, Tasks, start},
+        {"driver/start-bad-config", "A task config that is not valid msgpack is an error and leaves no task",
+         Driver, Tasks, start_bad_config},
+        {"driver/start-twice", "A running task's ID cannot be started again", Driver, Tasks, start_twice},
+        {"driver/wait-blocks",
+         "WaitTask blocks while the task runs, and cancelling it does not stop the task", Driver, Tasks,
+         wait_blocks},
+        {"driver/exit-code", "Every WaitTask returns the exit result, and the output is in the FIFO", Driver,
+         Tasks, exit_code},
+        {"driver/stop", "StopTask returns after the task has exited, and succeeds if it already had", Driver,
+         Tasks, stop},
         {"driver/destroy-running", "DestroyTask of a running task needs force", Driver, Tasks,
          destroy_running},
-        {"driver/destroy-forced", "DestroyTask with force ends the task and forgets it", Driver, Tasks,
+        {"driver/destroy-forced", "DestroyTask with force kills and removes the task", Driver, Tasks,
          destroy_forced},
     };
     return table;

@@ -25,7 +25,7 @@ Verdict handshake_line(Bench& bench) {
         if (::stat(plugin->socket().c_str(), &socket) != 0 || !S_ISSOCK(socket.st_mode))
             return failed("expected a socket at {}, found none", plugin->socket());
     }
-    DROVER_CHECK(plugin->info().context("a call right after the line"));
+    DROVER_CHECK(plugin->info().context("a call right after the handshake"));
     return passed("after {} ms", plugin->launch_ns() / kMillisecond);
 }
 
@@ -37,7 +37,7 @@ Verdict stray_output(Bench& bench) {
     eventually([&] { return !plugin->printed_after_handshake().empty(); }, kHoldNs);
     const std::string printed = plugin->printed_after_handshake();
     if (!printed.empty())
-        return failed("expected nothing on stdout after the line, found \"{}\"", shown(printed));
+        return failed("expected nothing on stdout after the handshake, found \"{}\"", shown(printed));
     return {};
 }
 
@@ -45,14 +45,14 @@ Verdict refuses(Bench& bench, LaunchOptions options) {
     std::string output;
     options.stderr_path += ".refused";
     (void)write_file(options.stderr_path, "");
-    DROVER_TRY(int status,
-               PluginProcess::run_to_end(options, &output).context("expected an end with exit status 1"));
+    DROVER_TRY(
+        int status,
+        PluginProcess::run_to_end(options, &output).context("expected the plugin to exit with status 1"));
     if (status != 1) return failed("expected exit status 1, found {}", status);
     if (starts_with(trim(output), "1|2|"))
         return failed("expected no handshake, found \"{}\"", shown(output));
     const std::string said = output + read_file(options.stderr_path).value_or("");
-    if (trim(said).empty())
-        return failed("expected an explanation for the person who ran it, found no output");
+    if (trim(said).empty()) return failed("expected an explanation for the user, found no output");
     (void)bench;
     return {};
 }
@@ -74,7 +74,7 @@ Verdict ignores_interrupt(Bench& bench) {
     ::kill(plugin->pid(), SIGINT);
     // A signal needs no time to be delivered, an end does.
     eventually([&] { return !plugin->info(); }, 300 * kMillisecond);
-    DROVER_CHECK(plugin->info().context("expected answers after SIGINT (Ctrl-C at the agent's terminal)"));
+    DROVER_CHECK(plugin->info().context("expected responses after SIGINT (Ctrl-C at the agent's terminal)"));
     return {};
 }
 
@@ -83,13 +83,13 @@ Verdict plugin_info(Bench& bench) {
     DROVER_TRY(PluginInfo info, plugin->info().context("PluginInfo"));
     if (info.type != PluginType::Driver && info.type != PluginType::Device)
         return failed("type: expected driver (2) or device (3), found {}", static_cast<int>(info.type));
-    if (info.name.empty()) return failed("name: expected one, found an empty text");
+    if (info.name.empty()) return failed("name: expected a name, found an empty string");
     std::string_view version = info.version;
     if (starts_with(version, "v")) version.remove_prefix(1);
     version = version.substr(0, version.find_first_of("-+"));
     for (const std::string& part : split(version, '.'))
         if (!parse_uint(part))
-            return failed("plugin_version: expected numbers with dots, found \"{}\"", info.version);
+            return failed("plugin_version: expected numbers separated by dots, found \"{}\"", info.version);
     for (const std::string& api : info.api_versions)
         if (api == "v0.1.0" || api == "0.1.0") return passed("{} {}", info.name, info.version);
     return failed("plugin_api_versions: expected v0.1.0 among them, found [{}]",
@@ -121,9 +121,9 @@ Verdict set_config_refused(Bench& bench) {
     DROVER_CHECK(bench.configure(*plugin, false).context("SetConfig"));
     // 0xc1 is the one byte that msgpack never uses.
     Status set = plugin->set_config("\xc1", std::nullopt);
-    if (set) return failed("expected an error for bytes that are no msgpack, found OK");
-    if (set.error().message().empty()) return failed("expected an error text, found an empty one");
-    DROVER_CHECK(plugin->info().context("expected answers after a refused config"));
+    if (set) return failed("expected an error for bytes that are not valid msgpack, found OK");
+    if (set.error().message().empty()) return failed("expected an error message, found an empty one");
+    DROVER_CHECK(plugin->info().context("expected responses after a refused config"));
     return {};
 }
 
@@ -138,7 +138,7 @@ Verdict health(Bench& bench) {
         },
         kHoldNs);
     if (!healthy && healthy.error().code() == Code::Unimplemented)
-        return skipped("no grpc.health.v1 service; hosts do without it");
+        return skipped("no grpc.health.v1 service, which is optional");
     if (!healthy) return std::move(healthy).error().context("Health/Check of \"plugin\"");
     if (!*healthy) return failed("expected SERVING for \"plugin\", found another status");
     return {};
@@ -156,7 +156,7 @@ Verdict streams_held(Bench& bench) {
         else if (seen.ended->code() != Code::Unimplemented)
             return failed("{}: expected it to stay open, found: {}", name, seen.ended->message());
     }
-    if (held == 0) return skipped("neither a stdio nor a broker service; hosts do without them");
+    if (held == 0) return skipped("neither a stdio nor a broker service, which are optional");
     return {};
 }
 
@@ -165,11 +165,11 @@ Verdict streams_held(Bench& bench) {
 Verdict second_instances(Bench& bench) {
     DROVER_TRY(PluginProcess * live, bench.plugin());
     for (int launch = 1; launch <= 2; ++launch) {
-        DROVER_TRY(auto other, bench.another().context("beside a live instance"));
+        DROVER_TRY(auto other, bench.another().context("launching a second instance"));
         DROVER_CHECK(other->info().context("a second instance"));
         DROVER_CHECK(bench.configure(*other, false).context("SetConfig of a second instance"));
-        DROVER_CHECK(other->shutdown(kShutdownNs).context("end of a second instance"));
-        DROVER_CHECK(live->info().context("the live instance after a second one"));
+        DROVER_CHECK(other->shutdown(kShutdownNs).context("shutdown of a second instance"));
+        DROVER_CHECK(live->info().context("the first instance after a second one exited"));
     }
     return {};
 }
@@ -193,26 +193,29 @@ const std::vector<Check>& launch_checks() {
     using enum CheckKind;
     using enum Needs;
     static const std::vector<Check> table = {
-        {"handshake/line", "The first line on stdout is 1|2|unix|<socket>|grpc|, and calls are answered then",
-         Any, Nothing, handshake_line},
-        {"handshake/cookie-absent", "Run by hand it explains itself and exits with 1", Any, Nothing,
-         cookie_absent},
-        {"handshake/cookie-wrong", "Another host's cookie is refused with exit status 1", Any, Nothing,
+        {"handshake/line",
+         "The first line on stdout is 1|2|unix|<socket>|grpc|, and calls work once it is printed", Any,
+         Nothing, handshake_line},
+        {"handshake/cookie-absent", "Without the cookie, the plugin prints an explanation and exits with 1",
+         Any, Nothing, cookie_absent},
+        {"handshake/cookie-wrong", "A wrong cookie is refused with exit status 1", Any, Nothing,
          cookie_wrong},
-        {"handshake/stray-output", "Nothing but the line is printed to stdout", Any, Plugin, stray_output},
-        {"base/plugin-info", "A type, a name, a version, and API version v0.1.0", Any, Plugin, plugin_info},
-        {"base/config-schema", "The schema is a valid one and takes the config", Any, Plugin, config_schema},
+        {"handshake/stray-output", "Only the handshake is printed to stdout", Any, Plugin, stray_output},
+        {"base/plugin-info", "PluginInfo has a type, a name, a version, and API version v0.1.0", Any, Plugin,
+         plugin_info},
+        {"base/config-schema", "The schema is valid and accepts the config", Any, Plugin, config_schema},
         {"base/set-config-twice", "SetConfig may be repeated, with and without the agent's config", Any,
          Plugin, set_config_twice},
-        {"base/set-config-refused", "A config that is no msgpack is an error, and the plugin lives on", Any,
-         Plugin, set_config_refused},
-        {"base/health", "grpc.health.v1 says SERVING for \"plugin\"", Any, Plugin, health},
+        {"base/set-config-refused",
+         "A config that is not valid msgpack is an error, and the plugin keeps running", Any, Plugin,
+         set_config_refused},
+        {"base/health", "grpc.health.v1 reports SERVING for \"plugin\"", Any, Plugin, health},
         {"base/streams-held", "The stdio and broker streams stay open", Any, Plugin, streams_held},
-        {"base/second-instances", "Short second instances do not disturb a live one", Any, Plugin,
+        {"base/second-instances", "A short-lived second instance does not disturb the first", Any, Plugin,
          second_instances},
         {"base/interrupt", "SIGINT is ignored", Any, Plugin, ignores_interrupt},
-        {"base/shutdown", "GRPCController/Shutdown ends it within 2 s, with exit status 0", Any, Plugin,
-         shutdown},
+        {"base/shutdown", "GRPCController/Shutdown stops the plugin within 2 s, with exit status 0", Any,
+         Plugin, shutdown},
     };
     return table;
 }

@@ -23,7 +23,7 @@ Status no_exit_during_outage(PluginProcess& plugin, const std::string& task_id) 
     if (!eventually([&] { return wait->answered(); }, 2 * kHoldNs)) return {};
     const auto exit = wait->result();
     return make_error(Code::Internal,
-                      "WaitTask while the system is unreachable: expected no answer, found {}",
+                      "WaitTask while the system is unreachable: expected no response, found {}",
                       exit ? fmt::format("exit code {}, error {:?}", exit->exit_code, exit->error)
                            : exit.error().message());
 }

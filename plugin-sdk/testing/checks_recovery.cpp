@@ -71,7 +71,7 @@ Verdict unknown_handle(Bench& bench) {
     handle.state = TaskState::Running;
     handle.config.id = "no-such-alloc/check/00000000";
     Status recovered = plugin->recover_task(handle);
-    if (recovered) return failed("expected an error (NotFound) for a task that is not there, found OK");
+    if (recovered) return failed("expected an error (NotFound) for a task that does not exist, found OK");
     if (!answered(recovered.error()))
         return failed("expected an error (NotFound), found: {}", recovered.error().message());
     DROVER_CHECK(plugin->info().context("after a refused RecoverTask"));
@@ -85,7 +85,7 @@ Verdict beside_tasks(Bench& bench) {
     for (int launch = 1; launch <= 2; ++launch) {
         DROVER_TRY(auto other, bench.another());
         DROVER_CHECK(bench.configure(*other, false).context("SetConfig of a second instance"));
-        DROVER_CHECK(other->shutdown(2 * kSecond).context("end of a second instance"));
+        DROVER_CHECK(other->shutdown(2 * kSecond).context("shutdown of a second instance"));
     }
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     DROVER_TRY(TaskStatus status, plugin->inspect_task(id).context("InspectTask after second instances"));
@@ -104,7 +104,7 @@ Verdict one_life(Bench& bench) {
         plugin->wait_many({id}, bench.options().call_timeout_ns, [&] { destroyed = bench.forget(id); });
     DROVER_CHECK(std::move(destroyed));
     if (!waited && waited.error().code() == Code::DeadlineExceeded)
-        return failed("WaitTask: expected an answer when the task is destroyed, found none");
+        return failed("WaitTask: expected a response when the task is destroyed, found none");
     return {};
 }
 
@@ -117,9 +117,10 @@ Verdict growth(int64_t tasks, const Usage& before, const Usage& after, size_t pr
         {"bytes of memory", after.private_bytes - before.private_bytes, kBytesSpare + tasks * kBytesPerTask}};
     std::vector<std::string> grown;
     for (const auto& [name, found, allowed] : figures)
-        if (found > allowed) grown.push_back(fmt::format("{} {} more (at most {})", found, name, allowed));
+        if (found > allowed)
+            grown.push_back(fmt::format("{} more {} (at most {} allowed)", found, name, allowed));
     if (processes > processes_before)
-        grown.push_back(fmt::format("{} processes more", processes - processes_before));
+        grown.push_back(fmt::format("more processes (+{})", processes - processes_before));
     if (!grown.empty()) return failed("after {} tasks found {}", tasks, join(grown, ", "));
     return passed("{} tasks: {:+} threads, {:+} descriptors, {:+} KiB", tasks, after.threads - before.threads,
                   after.fds - before.fds, (after.private_bytes - before.private_bytes) / 1024);
@@ -187,7 +188,7 @@ Verdict left_behind(Bench& bench) {
         std::string command = read_file(fmt::format("/proc/{}/comm", pid)).value_or("?");
         found.push_back(fmt::format("process {} ({})", pid, trim(command)));
     }
-    if (!found.empty()) return failed("expected nothing, found {}", join(found, ", "));
+    if (!found.empty()) return failed("expected no leftovers, found {}", join(found, ", "));
     return {};
 }
 
@@ -201,14 +202,15 @@ const std::vector<Check>& recovery_checks() {
          Driver, Tasks, same_task},
         {"recover/exit-code", "The exit code of a task that ended while the plugin was dead is not lost",
          Driver, Tasks, exit_while_dead},
-        {"recover/unknown", "A handle of no task is an error", Driver, Plugin, unknown_handle},
-        {"recover/second-instances", "Short second instances leave the tasks of a live one alone", Driver,
-         Tasks, beside_tasks},
+        {"recover/unknown", "RecoverTask fails for a task that does not exist", Driver, Plugin,
+         unknown_handle},
+        {"recover/second-instances", "A short-lived second instance does not disturb the first one's tasks",
+         Driver, Tasks, beside_tasks},
         {"leaks/tasks",
          "Many tasks leave no threads, descriptors, sockets, memory or processes in the plugin", Driver,
          Tasks, leaks},
-        {"leaks/left-behind", "After the last task and the plugin's end no process, mount or state is left",
-         Driver, Tasks, left_behind},
+        {"leaks/left-behind", "After the last task and Shutdown, no process, mount or state is left", Driver,
+         Tasks, left_behind},
     };
     return table;
 }

@@ -135,7 +135,7 @@ Verdict check_stream_text(Bench& bench) {
     DROVER_TRY(const StartedTask started, bench.start(*bench.config().running));
     DROVER_CHECK(bench.forget(started.handle.config.id));
     if (!eventually([&] { return events->end() || health->end(); }, 200 * kMillisecond))
-        return passed("{} events", events->received());
+        return passed("events: {}", events->received());
     const bool of_events = events->end().has_value();
     return failed("{}: {}", of_events ? "TaskEvents" : "Fingerprint",
                   (of_events ? events : health)->end()->message());
@@ -151,7 +151,7 @@ const std::vector<Check>& safety_checks() {
          Driver, Tasks, check_crash_during_start},
         {"safety/stop-during-start", "StopTask may overlap StartTask, and DestroyTask then leaves no copy",
          Driver, Tasks, check_stop_during_start},
-        {"safety/kill-at-timeout", "SIGKILL follows at the timeout, whatever became of the first signal",
+        {"safety/kill-at-timeout", "SIGKILL follows at the timeout, even if the first signal had no effect",
          Driver, Tasks, check_kill_at_timeout},
         {"safety/blocked-call", "A call that blocks for one task delays no other task", Driver, Tasks,
          check_blocked_call},

@@ -53,7 +53,7 @@ Verdict exec(Bench& bench) {
     if (Verdict bad = judge(wanted, output.exit, output.stdout_bytes); bad.outcome != Outcome::Pass)
         return bad;
     if (plugin->exec_task("no-such-alloc/check/00000000", wanted.command, kSecond))
-        return failed("in an unknown task: expected an error, found OK");
+        return failed("exec in an unknown task: expected an error, found OK");
     return {};
 }
 
@@ -71,12 +71,13 @@ Verdict exec_streaming(Bench& bench) {
     if (Verdict bad = judge(wanted, exit, session->out()); bad.outcome != Outcome::Pass) return bad;
     if (plugin->exec_task_streaming("no-such-alloc/check/00000000", {.command = wanted.command, .tty = false})
             ->finish(patience))
-        return failed("in an unknown task: expected an error, found OK");
+        return failed("exec in an unknown task: expected an error, found OK");
     if (bench.config().exec) return {};
     session = plugin->exec_task_streaming(id, {.command = {"/bin/cat"}, .tty = false});
     session->type("typed by a person\n");
     if (!session->shows("typed by a person\n", patience))
-        return failed("/bin/cat: expected what was typed, found \"{}\"", session->out().substr(0, 120));
+        return failed("/bin/cat: expected its input to be echoed, found \"{}\"",
+                      session->out().substr(0, 120));
     session->close_stdin();
     DROVER_TRY(exit, session->finish(patience).context("/bin/cat after the end of its stdin"));
     if (exit.exit_code != 0) return failed("/bin/cat: expected exit code 0, found {}", exit.exit_code);
@@ -85,7 +86,8 @@ Verdict exec_streaming(Bench& bench) {
     session->resize({.rows = 40, .columns = 120});
     session->cancel();
     DROVER_TRY(TaskStatus status, plugin->inspect_task(id).context("InspectTask after a cancelled exec"));
-    if (status.state != TaskState::Running) return failed("the task after a cancelled exec: found it ended");
+    if (status.state != TaskState::Running)
+        return failed("expected the task to keep running after a cancelled exec, found it exited");
     return {};
 }
 
@@ -103,7 +105,8 @@ Verdict signal(Bench& bench) {
     }
     Status unknown = plugin->signal_task(id, "SIGNOSUCH");
     if (unknown) return failed("signal SIGNOSUCH: expected an error, found OK");
-    if (looks_dead(unknown.error())) return failed("signal SIGNOSUCH: found: {}", unknown.error().message());
+    if (looks_dead(unknown.error()))
+        return failed("signal SIGNOSUCH: expected an error, found: {}", unknown.error().message());
     // One that every program takes without being changed by it.
     DROVER_CHECK(plugin->signal_task(id, "SIGCONT").context("SignalTask SIGCONT"));
     DROVER_TRY(TaskStatus status, plugin->inspect_task(id).context("InspectTask after SIGCONT"));
@@ -119,19 +122,19 @@ Verdict stats(Bench& bench) {
     auto samples = plugin->task_stats(id, 200 * kMillisecond, 2);
     if (!samples &&
         (samples.error().code() == Code::Unimplemented || samples.error().code() == Code::DeadlineExceeded))
-        return skipped("no figures: {}", samples.error().message());
+        return skipped("no statistics: {}", samples.error().message());
     if (!samples) return std::move(samples).error().context("TaskStats");
     bool measured = false;
     for (const TaskStats& sample : *samples) {
-        if (sample.timestamp_unix_ns <= 0) return failed("timestamp: expected one, found none");
+        if (sample.timestamp_unix_ns <= 0) return failed("expected a timestamp, found none");
         measured |= sample.total != ResourceUsage{};
     }
     if (samples->back().timestamp_unix_ns <= samples->front().timestamp_unix_ns)
-        return failed("timestamps: expected them to rise, found {} after {}",
+        return failed("timestamps: expected them to increase, found {} after {}",
                       samples->back().timestamp_unix_ns, samples->front().timestamp_unix_ns);
     if (!measured) return failed("measured_fields: expected at least one, found none in two samples");
     auto unknown = plugin->task_stats("no-such-alloc/check/00000000", 200 * kMillisecond, 1);
-    if (unknown) return failed("of an unknown task: expected an error, found a sample");
+    if (unknown) return failed("TaskStats of an unknown task: expected an error, found a sample");
     return {};
 }
 
@@ -143,7 +146,8 @@ Verdict inspect(Bench& bench) {
     DROVER_TRY(TaskStatus status, plugin->inspect_task(id).context("InspectTask"));
     if (status.id != id) return failed("id: expected \"{}\", found \"{}\"", id, status.id);
     if (status.started_unix_ns < before - kMinute || status.started_unix_ns > unix_now() + kMinute)
-        return failed("started_at: expected about now, found {}", format_rfc3339(status.started_unix_ns));
+        return failed("started_at: expected the current time, within a minute, found {}",
+                      format_rfc3339(status.started_unix_ns));
     if (status.completed_unix_ns != 0)
         return failed("completed_at of a running task: expected none, found {}",
                       format_rfc3339(status.completed_unix_ns));
@@ -156,11 +160,11 @@ const std::vector<Check>& task_checks() {
     using enum CheckKind;
     using enum Needs;
     static const std::vector<Check> table = {
-        {"task/inspect", "InspectTask tells id, state and the time of the start", Driver, Tasks, inspect},
-        {"task/stats", "TaskStats gives samples with times and measured fields", Driver, Tasks, stats},
-        {"task/signal", "Signals are delivered, unknown ones refused", Driver, Tasks, signal},
-        {"task/exec", "A command runs in the task: output and exit code", Driver, Tasks, exec},
-        {"task/exec-streaming", "The same with streams: input, its end, heartbeats, a person who goes away",
+        {"task/inspect", "InspectTask returns the task's ID and start time", Driver, Tasks, inspect},
+        {"task/stats", "TaskStats returns samples with timestamps and measured fields", Driver, Tasks, stats},
+        {"task/signal", "Valid signals are accepted, and unknown ones are refused", Driver, Tasks, signal},
+        {"task/exec", "ExecTask returns the command's output and exit code", Driver, Tasks, exec},
+        {"task/exec-streaming", "ExecTaskStreaming handles input, end of input, heartbeats and cancellation",
          Driver, Tasks, exec_streaming},
     };
     return table;

@@ -126,7 +126,7 @@ std::string ExecSession::err() const {
 Result<ExitResult> ExecSession::finish(int64_t timeout_ns) {
     std::unique_lock lock(impl_->mutex);
     if (!impl_->changed.wait_for(lock, std::chrono::nanoseconds(timeout_ns), [this] { return impl_->over; }))
-        return make_error(Code::DeadlineExceeded, "the exec session goes on");
+        return make_error(Code::DeadlineExceeded, "the exec session did not end in time");
     if (!impl_->status.ok()) return wire::from_status(impl_->status);
     if (!impl_->misuse.empty()) return Error(Code::Internal, impl_->misuse);
     if (!impl_->exit) return make_error(Code::Internal, "the stream ended without an exit result");

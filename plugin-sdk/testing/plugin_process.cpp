@@ -77,7 +77,8 @@ Result<std::string> read_line(int fd, int64_t timeout_ns, const CallHooks& hooks
         if (::poll(&wait, 1, kInterruptPollMs) <= 0) {
             if (hooks.interrupted && hooks.interrupted()) return Error(Code::Cancelled, "interrupted");
             if (mono_now() < deadline) continue;
-            return make_error(Code::DeadlineExceeded, "no line from the plugin after {}, only \"{}\"",
+            return make_error(Code::DeadlineExceeded,
+                              "no handshake line from the plugin after {}, only \"{}\"",
                               format_duration(timeout_ns), text);
         }
         char byte;
@@ -87,8 +88,9 @@ Result<std::string> read_line(int fd, int64_t timeout_ns, const CallHooks& hooks
         text += byte;
         if (byte == '\n') return text;
         if (text.size() > kPrintedMax)
-            return make_error(Code::InvalidArgument, "found {} bytes without a line's end, beginning with \"{}\"",
-                              text.size(), text.substr(0, 80));
+            return make_error(Code::InvalidArgument,
+                              "found {} bytes without a newline, beginning with \"{}\"", text.size(),
+                              text.substr(0, 80));
     }
 }
 
@@ -98,7 +100,8 @@ Result<int> wait_for_end(pid_t pid, int64_t timeout_ns, const CallHooks& hooks) 
     const auto exited = [&] { return !process || sys::pidfd_exited(process.get(), 0); };
     eventually([&] { return exited() || (hooks.interrupted && hooks.interrupted()); }, timeout_ns);
     if (!exited())
-        return make_error(Code::DeadlineExceeded, "the process still runs after {}", format_duration(timeout_ns));
+        return make_error(Code::DeadlineExceeded, "the process is still running after {}",
+                          format_duration(timeout_ns));
     return reap(pid);
 }
 

@@ -40,7 +40,7 @@ Result<std::string> find_binary(const std::string& path) {
     std::string out = real;
     std::free(real);
     if (::stat(out.c_str(), &info) != 0) return Error::from_errno(path);
-    if (!S_ISREG(info.st_mode)) return make_error(Code::InvalidArgument, "{}: is no file", path);
+    if (!S_ISREG(info.st_mode)) return make_error(Code::InvalidArgument, "{}: is not a regular file", path);
     if (::access(out.c_str(), X_OK) != 0)
         return make_error(Code::PermissionDenied, "{}: is not executable (mode {:04o})", path,
                           info.st_mode & 07777);
@@ -71,7 +71,7 @@ class Runner {
                              verdict.outcome == Outcome::Pass ? "" : ": " + verdict.detail);
         } else if (verdict.outcome == Outcome::Fail) {
             const std::string words = bench_.last_words();
-            if (!words.empty()) verdict.detail += "; the plugin said on stderr: " + words;
+            if (!words.empty()) verdict.detail += "; the plugin's stderr: " + words;
         }
         report_.results.push_back({std::string(check.name), verdict.outcome, verdict.detail,
                                    mono_now() - begun, bench_.take_stderr(), death.has_value()});
@@ -99,7 +99,7 @@ class Runner {
     }
 
  private:
-    void no_launch(const Error& error) { no_plugin_ = "the plugin does not answer: " + error.message(); }
+    void no_launch(const Error& error) { no_plugin_ = "the plugin is not responding: " + error.message(); }
 
     Verdict unmet(const Check& check) {
         const StringMap& skip = bench_.config().skip;

@@ -89,7 +89,7 @@ Status check_attribute(const std::string& where, const Attribute& attribute) {
     if (!number)
         return make_error(Code::Internal, "{}: only a number may have a unit, found \"{}\"", where, attribute.unit);
     if (!unit::known(attribute.unit))
-        return make_error(Code::Internal, "{}: \"{}\" is no unit that hosts know (MiB, GB/s, MHz, W, ...)", where,
+        return make_error(Code::Internal, "{}: unknown unit \"{}\" (expected MiB, GB/s, MHz, W, ...)", where,
                           attribute.unit);
     return {};
 }
@@ -102,12 +102,13 @@ Status check_groups(const std::vector<DeviceGroup>& groups) {
         const std::string name = fmt::format("device group {}/{}/{}", group.vendor, group.type, group.name);
         if (group.vendor.empty() || group.type.empty() || group.name.empty())
             return make_error(Code::Internal, "{}: vendor, type and name are all required", name);
-        if (!names.insert(name).second) return make_error(Code::Internal, "{}: there are two of this name", name);
+        if (!names.insert(name).second)
+            return make_error(Code::Internal, "{}: the group is listed more than once", name);
         std::set<std::string> ids;
         for (const Device& device : group.devices) {
-            if (device.id.empty()) return make_error(Code::Internal, "{}: a device has no id", name);
+            if (device.id.empty()) return make_error(Code::Internal, "{}: a device has no ID", name);
             if (!ids.insert(device.id).second)
-                return make_error(Code::Internal, "{}: there are two devices \"{}\"", name, device.id);
+                return make_error(Code::Internal, "{}: duplicate device ID \"{}\"", name, device.id);
         }
         if (group.sharing.replicas < 0 || group.sharing.replicas > DeviceSharing::kReplicasMax)
             return make_error(Code::Internal, "{}: has {} replicas, expected 0 to {}", name,

@@ -53,7 +53,7 @@ class Reader {
 
     template <class U>
     Result<U> number() {
-        if (bytes_.size() - at_ < sizeof(U)) return fail("cut off in a number");
+        if (bytes_.size() - at_ < sizeof(U)) return fail("truncated number");
         uint64_t value = 0;
         for (size_t i = 0; i < sizeof(U); ++i) value = value << 8 | static_cast<uint8_t>(bytes_[at_ + i]);
         at_ += sizeof(U);
@@ -75,7 +75,7 @@ class Reader {
     }
 
     Result<Value> text(size_t length) {
-        if (bytes_.size() - at_ < length) return fail("text of {} bytes is cut off", length);
+        if (bytes_.size() - at_ < length) return fail("a string of {} bytes is truncated", length);
         Value value(bytes_.substr(at_, length));
         at_ += length;
         return value;
@@ -88,7 +88,7 @@ class Reader {
 
     Result<Value> list(size_t length, int depth) {
         // Each item takes a byte at least: a length beyond what is left is not allocated for.
-        if (bytes_.size() - at_ < length) return fail("a list of {} items is cut off", length);
+        if (bytes_.size() - at_ < length) return fail("a list of {} items is truncated", length);
         Value::List items;
         for (size_t i = 0; i < length; ++i) {
             DROVER_TRY(Value item, read(depth + 1));
@@ -103,14 +103,14 @@ class Reader {
     }
 
     Result<Value> map(size_t length, int depth) {
-        if ((bytes_.size() - at_) / 2 < length) return fail("a map of {} keys is cut off", length);
+        if ((bytes_.size() - at_) / 2 < length) return fail("a map of {} keys is truncated", length);
         Value::Map items;
         for (size_t i = 0; i < length; ++i) {
             size_t start = at_;
             DROVER_TRY(Value key, read(depth + 1));
             if (!key.as_string()) {
                 at_ = start;
-                return fail("a map's key must be text, found {}", key.kind_name());
+                return fail("a map key must be a string, found {}", key.kind_name());
             }
             DROVER_TRY(Value item, read(depth + 1));
             items.insert_or_assign(*key.as_string(), std::move(item));
@@ -125,7 +125,7 @@ class Reader {
 
     Result<Value> read(int depth) {
         if (depth > kDepthMax) return fail("more than {} levels deep", kDepthMax);
-        if (at_ >= bytes_.size()) return fail("cut off");
+        if (at_ >= bytes_.size()) return fail("truncated input");
         auto tag = static_cast<uint8_t>(bytes_[at_++]);
         if (tag < 0x80) return Value(static_cast<int64_t>(tag));
         if (tag < 0x90) return map(tag & 0x0f, depth);
@@ -162,7 +162,9 @@ class Reader {
             case 0xdd: return sized_list<uint32_t>(depth);
             case 0xde: return sized_map<uint16_t>(depth);
             case 0xdf: return sized_map<uint32_t>(depth);
-            default: --at_; return fail("type 0x{:02x} is not supported (an ext type, or no msgpack at all)", tag);
+            default:
+                --at_;
+                return fail("type 0x{:02x} is not supported (an ext type, or invalid msgpack)", tag);
         }
     }
 

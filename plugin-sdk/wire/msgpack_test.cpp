@@ -80,14 +80,14 @@ TEST(Msgpack, RefusesBadInputNamingTheByte) {
         const char* message;
     };
     for (auto [bytes, message] : {
-             Case{"", "msgpack, byte 0: cut off"},
-             Case{"cd01", "msgpack, byte 1: cut off in a number"},
-             Case{"a5686921", "msgpack, byte 1: text of 5 bytes is cut off"},
-             Case{"ddffffffff", "msgpack, byte 5: a list of 4294967295 items is cut off"},
-             Case{"dfffffffff", "msgpack, byte 5: a map of 4294967295 keys is cut off"},
+             Case{"", "msgpack, byte 0: truncated input"},
+             Case{"cd01", "msgpack, byte 1: truncated number"},
+             Case{"a5686921", "msgpack, byte 1: a string of 5 bytes is truncated"},
+             Case{"ddffffffff", "msgpack, byte 5: a list of 4294967295 items is truncated"},
+             Case{"dfffffffff", "msgpack, byte 5: a map of 4294967295 keys is truncated"},
              Case{"2a2a", "msgpack, byte 1: 1 bytes follow the value"},
-             Case{"812a01", "msgpack, byte 1: a map's key must be text, found a number"},
-             Case{"d40000", "msgpack, byte 0: type 0xd4 is not supported (an ext type, or no msgpack at all)"},
+             Case{"812a01", "msgpack, byte 1: a map key must be a string, found a number"},
+             Case{"d40000", "msgpack, byte 0: type 0xd4 is not supported (an ext type, or invalid msgpack)"},
          }) {
         auto value = msgpack_decode(unhex(bytes));
         ASSERT_FALSE(value) << bytes;

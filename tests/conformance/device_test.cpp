@@ -106,7 +106,7 @@ TEST_F(DeviceTest, EndsOfTheStreamSayWhy) {
     config = {{"group", Value::List{Value::Map{{"ids", Value::List{"a", "a"}}}}}};
     ASSERT_OK(plugin_->set_config(sdk::msgpack_encode(config), std::nullopt));
     EXPECT_EQ(DeviceFingerprint(plugin_->channel()).next().error().message(),
-              "device group mock/gpu/mock: there are two devices \"a\"");
+              "device group mock/gpu/mock: duplicate device ID \"a\"");
 }
 
 TEST_F(DeviceTest, ReservesExactlyWhatIsAsked) {

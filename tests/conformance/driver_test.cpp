@@ -84,7 +84,8 @@ TEST_P(ProtocolTest, RefusesAMessageBeyondAllBounds) {
 TEST_P(ProtocolTest, RefusesAHostOfAnotherKind) {
     for (const auto& [env, says] : std::vector<std::pair<sdk::StringMap, std::string>>{
              {{{"NOMAD_PLUGIN_MAGIC_COOKIE", "wrong"}}, "not meant to be run by hand"},
-             {{{"PLUGIN_PROTOCOL_VERSIONS", "3,4"}}, "the host offers \"3,4\", this plugin speaks 2"}}) {
+             {{{"PLUGIN_PROTOCOL_VERSIONS", "3,4"}},
+              "the host offers \"3,4\", but this plugin supports 2"}}) {
         std::string output;
         const std::string log = dir_ + "/refused";
         auto status = PluginProcess::run_to_end(
@@ -164,7 +165,7 @@ TEST_P(DriverTest, DeliversSignals) {
     EXPECT_TRUE(says("got usr1"));
     Status bad = plugin_->signal_task(config.id, "SIGNONSENSE");
     ASSERT_FALSE(bad);
-    EXPECT_EQ(bad.error().message(), "\"SIGNONSENSE\" is no signal");
+    EXPECT_EQ(bad.error().message(), "unknown signal \"SIGNONSENSE\"");
 }
 
 TEST_P(DriverTest, TasksOutliveTheirPlugin) {

@@ -119,7 +119,7 @@ TEST_F(ExamplePlugins, SlotsAreGivenOut) {
     EXPECT_EQ(group.vendor + "/" + group.type, "slots/null");
     ASSERT_EQ(group.devices.size(), 2u);
     EXPECT_TRUE(group.devices[0].healthy);
-    EXPECT_EQ(group.devices[1].health_description, "/dev/none is not there");
+    EXPECT_EQ(group.devices[1].health_description, "/dev/none does not exist");
     auto reservation = sdk::testing::reserve(plugin_->channel(), {"null"});
     ASSERT_OK(reservation);
     EXPECT_EQ(reservation->env["SLOTS_PATHS"], "/dev/null");

@@ -44,7 +44,8 @@ TEST_P(DriverExecTest, OneShotTellsOutputAndExitCode) {
 
     output = plugin_->exec_task(id_, {"/bin/sh", "-c", "exec sleep 3600"}, 300 * kMillisecond);
     ASSERT_FALSE(output);
-    EXPECT_NE(output.error().message().find("no end after 300ms"), std::string::npos) << output.error().message();
+    EXPECT_NE(output.error().message().find("timed out after 300ms"), std::string::npos)
+        << output.error().message();
 }
 
 TEST_P(DriverExecTest, RunsWithPipes) {

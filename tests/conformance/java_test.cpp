@@ -209,10 +209,10 @@ TEST_P(JavaTest, RefusesWhatCannotStartAndLeavesNothing) {
         std::string message;
     };
     for (const Case& wrong : std::vector<Case>{
-             {{}, "jar_path, class: expected one of the two, found none"},
+             {{}, "jar_path, class: expected one of the two, found neither"},
              {{{"jar_path", "local/none.jar"}}, "jar_path: \"/local/none.jar\" does not exist"},
              {{{"jar_path", "local/text.jar"}},
-              "jar_path: \"/local/text.jar\" is no jar file (no zip archive)"},
+              "jar_path: \"/local/text.jar\" is not a JAR file (not a zip archive)"},
              {{{"class", "Gone"}, {"class_path", "local/classes"}},
               "class: \"Gone\": no Gone.class in /local/classes"},
              {{{"jar_path", "local/app.jar"}, {"pid_mode", "x"}},

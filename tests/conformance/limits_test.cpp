@@ -101,7 +101,7 @@ TEST_P(LimitsTest, RefusesUsersTheOperatorDenies) {
     config["denied_host_gids"] = "ten";
     Status set = plugin_->set_config(sdk::msgpack_encode(config), std::nullopt);
     ASSERT_FALSE(set);
-    EXPECT_NE(set.error().message().find("denied_host_gids: expected ids like"), std::string::npos);
+    EXPECT_NE(set.error().message().find("denied_host_gids: expected IDs such as"), std::string::npos);
 }
 
 // The agent's unit file protects it from the OOM killer, and all that it starts inherits that.
@@ -138,7 +138,8 @@ TEST_P(LimitsTest, BadCommandsSayWhatIsWrong) {
     EXPECT_NE(error_of("outward").find("command \"outward\": not found"), std::string::npos);
     EXPECT_NE(error_of("").find("command: must not be empty"), std::string::npos);
     if (list_dir("/proc/sys/fs/binfmt_misc").value_or(std::vector<std::string>()).size() <= 2) {
-        EXPECT_NE(error_of("mips").find("is a program for ELF machine 8, this machine is "), std::string::npos);
+        EXPECT_NE(error_of("mips").find("is built for ELF machine 8, but this machine is "),
+                  std::string::npos);
         EXPECT_NE(error_of("plain").find("neither a program nor a script"), std::string::npos);
     }
     sdk::TaskConfig config = shell("exit");

@@ -279,7 +279,7 @@ TEST_P(QemuTest, RunsProgramsInTheGuestByItsAgent) {
     EXPECT_TRUE(starts_with(missing, "the guest agent: guest-exec: ")) << missing;
     auto late = plugin_->exec_task(config.id, {"sleep", "3600"}, 10 * kSecond);
     ASSERT_FALSE(late);
-    EXPECT_NE(late.error().message().find("has not ended in time"), std::string::npos) << late.error().message();
+    EXPECT_NE(late.error().message().find("\" timed out"), std::string::npos) << late.error().message();
 
     auto session =
         plugin_->exec_task_streaming(config.id, {.command = {"sh", "-c", "echo streamed; exit 3"}});
@@ -290,7 +290,8 @@ TEST_P(QemuTest, RunsProgramsInTheGuestByItsAgent) {
     session = plugin_->exec_task_streaming(config.id, {.command = {"sh"}, .tty = true});
     auto refused = session->finish(60 * kSecond);
     ASSERT_FALSE(refused);
-    EXPECT_NE(refused.error().message().find("a guest agent has no terminals"), std::string::npos);
+    EXPECT_NE(refused.error().message().find("the guest agent does not support terminals"),
+              std::string::npos);
     session = plugin_->exec_task_streaming(config.id, {.command = {"sleep", "3600"}});
     session->cancel();  // the person goes away: nothing of the call is left behind, as the next one shows
     EXPECT_EQ(sh_exit(config.id, {"echo", "again"}), "again\n||0");
@@ -384,11 +385,11 @@ TEST_P(QemuTest, RefusesWhatCannotStartAndLeavesNothing) {
               "image_path: \"" + alloc_ + "/web/local/none.img\" does not exist"},
              {{{"image_path", "/etc/passwd"}},
               128,
-              "image_path: \"/etc/passwd\" is outside of what is allowed"},
+              "image_path: \"/etc/passwd\" is outside the allocation's directory"},
              {{{"image_path", "local/link"}},
               128,
               "image_path: \"" + alloc_ +
-                  "/web/local/link\" (which is \"/etc/passwd\") is outside of what is allowed"},
+                  "/web/local/link\" (resolved to \"/etc/passwd\") is outside the allocation's directory"},
              {{{"image_path", disk}, {"accelerator", "xen"}},
               128,
               "accelerator: expected \"tcg\" or \"kvm\", found"},

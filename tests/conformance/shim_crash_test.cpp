@@ -47,7 +47,7 @@ TEST_P(ShimCrash, BeforeItToldOfItsStartFailsTheStartAndAnotherMaySucceed) {
         ASSERT_FALSE(started);
         EXPECT_TRUE(hit());
         EXPECT_EQ(started.error().retry(), Retry::Yes) << "another start may well succeed";
-        EXPECT_NE(started.error().message().find("the shim has gone away"), std::string::npos)
+        EXPECT_NE(started.error().message().find("the shim closed the connection"), std::string::npos)
             << started.error().message();
         EXPECT_EQ(plugin_->inspect_task(config.id).error().code(), Code::NotFound);
         EXPECT_EQ(group_size(config), 0u);

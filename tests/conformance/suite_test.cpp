@@ -115,8 +115,8 @@ const Bad kBad[] = {
     {"handshake/line", "found \"hello\"", {}, "echo hello; exec \"$MOCK\""},
     {"handshake/line", "found \"1|1|unix|/x|netrpc|\"", {}, "echo '1|1|unix|/x|netrpc|'; exec sleep 60"},
     {"handshake/line", "found \"1|2|tcp|no-address:1|grpc|\"", {}, "echo '1|2|tcp|no-address:1|grpc|'"},
-    {"handshake/line", "no line from the plugin", {}, "exec sleep 60", {}, kNeverAnswers},
-    {"handshake/line", "without a line's end", {}, "exec tr '\\0' x < /dev/zero"},
+    {"handshake/line", "no handshake line from the plugin", {}, "exec sleep 60", {}, kNeverAnswers},
+    {"handshake/line", "without a newline", {}, "exec tr '\\0' x < /dev/zero"},
     {"handshake/line", "found \"\"", {}, "exit 3"},
     {"handshake/line", "expected a socket at", {}, "echo '1|2|unix|/no/such|grpc|'; exec sleep 60"},
     {"handshake/cookie-absent",
@@ -133,7 +133,7 @@ const Bad kBad[] = {
      {},
      "[ -n \"$NOMAD_PLUGIN_MAGIC_COOKIE\" ] || exit 1; exec \"$MOCK\""},
     {"handshake/cookie-wrong",
-     "still runs",
+     "is still running",
      {},
      "export NOMAD_PLUGIN_MAGIC_COOKIE=e4327c2e01eabfd75a8a67adb114fb34a757d57eee7728d857a8cec6e91a7255\n"
      "exec \"$MOCK\"",
@@ -148,7 +148,7 @@ const Bad kBad[] = {
     {"base/streams-held", "expected it to stay open", {{"exit_after", "500ms"}}, ""},
     {"base/second-instances", "lock", faults("holds_a_lock"), ""},
     {"base/interrupt", "after SIGINT", {}, "trap 'kill -9 $!; exit 1' INT; \"$MOCK\" & wait"},
-    {"base/shutdown", "still runs", {}, "\"$MOCK\"; exec sleep 60"},
+    {"base/shutdown", "is still running", {}, "\"$MOCK\"; exec sleep 60"},
     {"driver/capabilities", "", at("hang_at", "Capabilities"), "", {}, kNeverAnswers},
     {"driver/fingerprint", "unhealthy", {{"healthy", false}}, ""},
     {"driver/fingerprint",
@@ -166,9 +166,9 @@ const Bad kBad[] = {
     {"driver/start", "", {}, "", {{"run_for", "1h"}, {"crash_at", "StartTask"}}},
     {"driver/start-bad-config", "found a started task", faults("accepts_bad_config"), ""},
     {"driver/start-twice", "found a second start", faults("starts_twice"), ""},
-    {"driver/wait-blocks", "expected no answer while the task runs", faults("ends_waits_early"), ""},
+    {"driver/wait-blocks", "expected no response while the task runs", faults("ends_waits_early"), ""},
     {"driver/exit-code", "found exit code 0", faults("forgets_exits"), ""},
-    {"driver/stop", "expected the task to have ended", faults("stops_nothing"), ""},
+    {"driver/stop", "expected the task to have exited", faults("stops_nothing"), ""},
     {"driver/destroy-running", "expected an error, found OK", faults("destroys_running"), ""},
     {"driver/destroy-forced", "InspectTask of a destroyed task", faults("remembers_destroyed"), ""},
     {"task/inspect", "started_at", faults("tells_no_start"), ""},
@@ -192,21 +192,21 @@ const Bad kBad[] = {
     {"recover/exit-code", "expected exit code 3, found exit code 0", faults("loses_exit_codes"), ""},
     {"recover/unknown", "found OK", faults("recovers_anything"), ""},
     {"recover/second-instances", "lock", faults("holds_a_lock"), ""},
-    {"leaks/tasks", "threads more", faults("leaks_threads"), ""},
-    {"leaks/tasks", "file descriptors more", faults("leaks_descriptors"), ""},
-    {"leaks/tasks", "bytes of memory more", faults("leaks_memory"), ""},
-    {"leaks/tasks", "processes more", faults("leaks_processes"), ""},
+    {"leaks/tasks", "more threads", faults("leaks_threads"), ""},
+    {"leaks/tasks", "more file descriptors", faults("leaks_descriptors"), ""},
+    {"leaks/tasks", "more bytes of memory", faults("leaks_memory"), ""},
+    {"leaks/tasks", "more processes", faults("leaks_processes"), ""},
     {"leaks/left-behind", "(sleep)", faults("leaves_a_process"), ""},
     {"device/fingerprint", "no luck", {{"fingerprint_error", "no luck"}}, ""},
-    {"device/fingerprint", "there are two devices", two_devices("a", "a"), ""},
+    {"device/fingerprint", "duplicate device ID", two_devices("a", "a"), ""},
     {"device/fingerprint-held", "expected the stream to stay open",
      with_devices({{"crash_at", "Fingerprint"}}), ""},
     {"device/reserve", "taken", with_devices({{"reserve_error", "taken"}}), ""},
     {"device/reserve-unknown", "after Reserve", with_devices({{"crash_at", "Reserve"}}), ""},
     {"device/stats", "no figures", with_devices({{"stats_error", "no figures"}}), ""},
-    {"device/health", "expected a reason", one_device({{"sick", true}}), ""},
+    {"device/health", "expected a health description", one_device({{"sick", true}}), ""},
     {"device/locality", "found \"slot 3\"", one_device({{"pci_bus_ids", Value::List{"slot 3"}}}), ""},
-    {"device/shares", "said to be enforced", one_device({{"replicas", 2}, {"enforced", true}}), ""},
+    {"device/shares", "shares_enforced is declared", one_device({{"replicas", 2}, {"enforced", true}}), ""},
 };
 
 class BadPlugin : public ::testing::TestWithParam<Bad> {};
@@ -238,7 +238,7 @@ TEST_P(BadPlugin, FailsTheCheckOfThatRule) {
     ASSERT_NE(result, nullptr) << lines_of(*report);
     EXPECT_EQ(result->outcome, Outcome::Fail) << lines_of(*report);
     EXPECT_NE(result->detail.find(bad.says), std::string::npos) << result->detail;
-    EXPECT_EQ(result->detail.find("plugin serves"), std::string::npos)
+    EXPECT_EQ(result->detail.find("plugin is serving"), std::string::npos)
         << "no cause of it: " << result->detail;
     EXPECT_FALSE(report->passed());
     // Whatever it started, and whatever the plugin left.
@@ -433,7 +433,8 @@ TEST(Suite, TellsWhatItCannotRun) {
     options.binary = "/no/such/plugin";
     EXPECT_EQ(sdk::testing::run_suite(options).error().code(), Code::NotFound);
     options.binary = "/tmp";
-    EXPECT_NE(sdk::testing::run_suite(options).error().message().find("is no file"), std::string::npos);
+    EXPECT_NE(sdk::testing::run_suite(options).error().message().find("is not a regular file"),
+              std::string::npos);
     char file[] = "/tmp/drover-bad-XXXXXX";
     ASSERT_GE(::mkstemp(file), 0);
     options.binary = file;

@@ -133,7 +133,8 @@ plugin "mock" {
         got = run_to(self.agent, "hard", "failed", image=tagged, force_pull=True)
         self.assertTrue(any("docker-credential-of-nobody" in e for e in got), got)
         got = run_to(self.agent, "soft", "complete", image=tagged, force_pull=True, auth_soft_fail=True)
-        self.assertTrue(any(f"No credentials for {self.open_registry.host}, trying without: " in e for e in got), got)
+        anonymous = f"No credentials for {self.open_registry.host}, pulling anonymously: "
+        self.assertTrue(any(anonymous in e for e in got), got)
         # What the registry itself refuses stays refused.
         closed, _ = self.registry.push(self.daemon, "closed/app:1")
         got = run_to(self.agent, "refused", "failed", image=closed, force_pull=True, auth_soft_fail=True)

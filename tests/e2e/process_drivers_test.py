@@ -200,7 +200,7 @@ plugin "exec" {
                 "Attempts": 1, "Mode": "fail", "Interval": 60 * SECOND, "Delay": SECOND}))
             self.agent.wait_running(f"lost-{driver}", 1)
             self.assertFalse(os.path.exists(self.failpoint))
-            self.assertIn("the shim has gone away", " | ".join(self.events(f"lost-{driver}")))
+            self.assertIn("the shim closed the connection", " | ".join(self.events(f"lost-{driver}")))
             alloc = self.agent.allocs(f"lost-{driver}")[0]
             self.assertEqual(alloc["TaskStates"]["t"]["Restarts"], 1)
 

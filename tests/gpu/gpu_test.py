@@ -76,7 +76,7 @@ class AnyMachine(Machines):
     def test_the_plugin_passes_plugin_check(self) -> None:
         report = self.machine().cli("plugin", "check", "-run", "device/", os.path.join(PLUGINS, "drover-device-nvidia"))
         for check in ("health", "locality", "shares"):
-            self.assertRegex(report.stdout, rf"(?m)^pass  device/{check} .*\d+ devices")
+            self.assertRegex(report.stdout, rf"(?m)^pass  device/{check} .*devices: \d+")
 
 
 class ThisMachine(AnyMachine):
