@@ -2,7 +2,9 @@
 // See validate.h: the job itself. Its groups and tasks are in validate_group.cpp and validate_task.cpp.
 #include "model/validate.h"
 
+#include <algorithm>
 #include <map>
+#include <optional>
 #include <set>
 
 #include "base/clock.h"
@@ -266,11 +268,14 @@ bool has_shutdown_delay(const TaskGroup& group) {
     return any;
 }
 
+bool uses_connect(const TaskGroup& group) {
+    return std::ranges::any_of(group.services(), &Service::has_connect);
+}
+
 void warn_group(const Job& job, const TaskGroup& group, std::vector<std::string>& out) {
     auto add = [&]<class... Args>(fmt::format_string<Args...> format, Args&&... args) {
         out.push_back(fmt::format(format, std::forward<Args>(args)...));
     };
-    warn_ports(group, out);
     if (!group.tasks().empty() && std::ranges::all_of(group.tasks(), &Task::has_lifecycle))
         add("group \"{}\" has no main task, because every task has a lifecycle block", group.name());
     if (has_services(group) && !has_shutdown_delay(group))
@@ -331,6 +336,10 @@ std::vector<std::string> job_warnings(const Job& submitted) {
     Job job = submitted;
     canonicalize_api(job);
     std::vector<std::string> out;
+    // Services may use the ports that canonicalize() adds for proxies and gateways.
+    std::optional<Job> stored;
+    if (std::ranges::any_of(job.task_groups(), uses_connect)) canonicalize(stored.emplace(submitted));
+    for (const auto& group : (stored ? *stored : job).task_groups()) warn_ports(group, out);
     int promoting = 0;
     for (const auto& group : job.task_groups()) {
         warn_group(job, group, out);
