@@ -189,6 +189,32 @@ bool charge_value(const EvalContext& context, const Value& value, const Range& r
     return charge(context, value.weight(), range, diagnostics);
 }
 
+namespace {
+
+// Returns whether `brief` abbreviates `full`, as "env" does "environment" and "cmd" does "command".
+bool is_abbreviation(std::string_view brief, std::string_view full) {
+    if (brief.size() < 3 || brief.size() >= full.size()) return false;
+    if (full.starts_with(brief)) return true;
+    if (brief.front() != full.front() || brief.back() != full.back()) return false;
+    size_t matched = 0;
+    for (const char c : full)
+        if (matched < brief.size() && c == brief[matched]) ++matched;
+    return matched == brief.size();
+}
+
+// Returns the known name that is a shorter or longer form of `given`, if there is exactly one.
+std::optional<std::string> other_form(const std::string& given, const std::vector<std::string>& known) {
+    std::optional<std::string> found;
+    for (const std::string& name : known) {
+        if (!is_abbreviation(given, name) && !is_abbreviation(name, given)) continue;
+        if (found && *found != name) return std::nullopt;
+        found = name;
+    }
+    return found;
+}
+
+}  // namespace
+
 std::string suggestion(const std::string& given, const std::vector<std::string>& known) {
     if (given.size() > 100) return "";  // the search is quadratic in the length
     std::vector<std::string> candidates;
@@ -196,6 +222,7 @@ std::string suggestion(const std::string& given, const std::vector<std::string>&
         if (name.size() <= given.size() + 2 && given.size() <= name.size() + 2) candidates.push_back(name);
     }
     std::optional<std::string> near = closest(given, candidates);
+    if (!near) near = other_form(given, known);
     return near ? fmt::format(" Did you mean {}?", quote(*near)) : "";
 }
 
