@@ -166,8 +166,8 @@ TEST_F(JobVariables, FilesAreLookedForInTheWorkingDirectory) {
     write_job("configs/a.yml");
     testing::Console console;
     EXPECT_EQ(run_command_line({"job", "run", "-output", folder_ + "/files.hcl"}, console.streams), 1);
-    shows(console.err,
-          {"No such file or directory; paths begin in the working directory", "run this in " + folder_});
+    shows(console.err, {"No such file or directory; paths are relative to the working directory",
+                        "run the command in " + folder_});
     ASSERT_TRUE(remove_tree(folder_ + "/configs"));
     testing::Console gone;
     EXPECT_EQ(run_command_line({"job", "run", "-output", folder_ + "/files.hcl"}, gone.streams), 1);

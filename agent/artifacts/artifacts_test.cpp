@@ -318,7 +318,7 @@ TEST_F(ArtifactsTest, DecodesGzipContentEncoding) {
     EXPECT_EQ(fetch(server.url("/cut")), "artifact: the gzip body is truncated");
     EXPECT_TRUE(fetch(server.url("/plain")).ends_with("not valid gzip data"));
     client_.mutable_artifact()->set_http_max_size("1MB");
-    EXPECT_EQ(fetch(server.url("/large")), "artifact: it has more than 1000000 bytes");
+    EXPECT_EQ(fetch(server.url("/large")), "artifact: the download has more than 1000000 bytes");
 }
 
 TEST_F(ArtifactsTest, CancelAbortsAStalledDownload) {

@@ -162,7 +162,7 @@ TEST_F(PlaceTest, TheDestinationMayHaveLinksButNoneThatLeadsElsewhere) {
     EXPECT_EQ(there("app-1/bin/run"), "new");
     fs::remove(dir_ + "/alloc/web/local/app");
     fs::create_symlink("../../other", dir_ + "/alloc/web/local/app");
-    EXPECT_EQ(place(), "\"/local/app\" leads out of its directory");
+    EXPECT_EQ(place(), "\"/local/app\" escapes its directory");
     EXPECT_TRUE(fs::is_empty(dir_ + "/alloc/other"));
 }
 

@@ -80,7 +80,8 @@ TEST_F(RequesterTest, SignsEachAttempt) {
 TEST_F(RequesterTest, ReadsRetryAfter) {
     script({raw_reply(429, "", "Retry-After: 3600\r\n")});
     for (const std::string& error : {read_body(), download_body(), revalidate()})
-        EXPECT_TRUE(error.starts_with("bad response code: 429 (the service asks to wait 1h")) << error;
+        EXPECT_TRUE(error.starts_with("bad response code: 429 (the service requested a retry after 1h"))
+            << error;
     EXPECT_EQ(requests().size(), 3U);
 }
 

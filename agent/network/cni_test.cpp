@@ -127,7 +127,7 @@ TEST_F(CniTest, APluginThatHangsIsKilledAndUndone) {
         Config::parse(R"({"cniVersion":"0.4.0","name":"n","plugins":[{"type":"one"},{"type":"two"}]})");
     auto result = runner(2 * kSecond).add(*config, {.container_id = "id", .netns = "/x"});
     ASSERT_FALSE(result);
-    EXPECT_EQ(result.error().message(), "plugin \"two\": " + dir_ + "/two: no end after 2s");
+    EXPECT_EQ(result.error().message(), "plugin \"two\": " + dir_ + "/two: timed out after 2s");
     EXPECT_EQ(text("log"), "ADD\ntwo ADD\ntwo DEL\nDEL\n");
 }
 

@@ -122,7 +122,7 @@ TEST_F(HttpsTest, RequiresAClientCertificateExceptOnTheUnixSocket) {
     (*server)->serve(std::move(options));
     server_ = std::move(*server);
     EXPECT_HAS(get_with(with_certificate()), "\"ID\":\"web\"");
-    EXPECT_HAS(get_with(without_certificate()), "certificate required, and none was shown");
+    EXPECT_HAS(get_with(without_certificate()), "certificate required, but no client certificate was sent");
     const drover::http::testing::Authority other("Other CA");
     const auto wrong = other.issue({"localhost"});
     ASSERT_TRUE(write_file(dir_ + "/wrong.pem", wrong.pem + wrong.key_pem));

@@ -119,7 +119,7 @@ class PathResolver {
 
     Status follow(const DirEntry& link) {
         if (++followed_ > kResolveLinksMax) {
-            return make_error(Code::PermissionDenied, "{:?} leads through more than {} symbolic links",
+            return make_error(Code::PermissionDenied, "{:?} resolves through more than {} symbolic links",
                               requested_, kResolveLinksMax);
         }
         DROVER_TRY(auto target, link.link_target());
@@ -134,7 +134,7 @@ class PathResolver {
     }
 
     Error escapes() const {
-        return make_error(Code::PermissionDenied, "{:?} leads out of its directory", requested_);
+        return make_error(Code::PermissionDenied, "{:?} escapes its directory", requested_);
     }
 
     const Directory& start_;
@@ -163,7 +163,7 @@ Result<NameInParent> resolve_parent(const Directory& root, std::string_view path
     const size_t begin = path.rfind('/') + 1;
     const auto name = path.substr(begin);
     if (name.empty() || name == "." || name == ".." || name.find('\0') != name.npos)
-        return make_error(Code::InvalidArgument, "{:?} names no file", path);
+        return make_error(Code::InvalidArgument, "{:?} does not name a file", path);
     DROVER_TRY(auto parent, root.subdir(path.substr(0, begin)));
     DROVER_CHECK(root.check_allowed(join_path(parent.path(), name)));
     return NameInParent{std::move(parent), std::string(name)};

@@ -245,17 +245,17 @@ Error describe(const Plan& plan, const Report& report) {
     const auto doing = [&]() -> std::string {
         switch (report.step) {
             case Step::Descriptors:
-                return "hand over the descriptors";
+                return "pass the file descriptors";
             case Step::Session:
-                return "begin a session";
+                return "create a session";
             case Step::Cgroup:
                 return "join the cgroup of " + what.cgroup_files[0];
             case Step::Network:
                 return "enter the network namespace " + what.network_namespace;
             case Step::Terminal:
-                return "take the terminal";
+                return "set the controlling terminal";
             case Step::User:
-                return fmt::format("become the user {}", what.user ? what.user->uid : 0);
+                return fmt::format("switch to user {}", what.user ? what.user->uid : 0);
             case Step::WorkDir:
                 return "work_dir " + what.work_dir;
             case Step::Exec:
@@ -297,7 +297,7 @@ Result<Launched> launch(const Launch& what, int* exec_errno) {
         if (!allowed)
             failed = std::move(allowed).error();
         else if (::write(go.get(), "g", 1) != 1)
-            failed = Error::from_errno("open the gate");
+            failed = Error::from_errno("signal the child process to continue");
     }
     go.reset();
     plan.gate.reset();  // kept open until now, so that the write above cannot raise SIGPIPE

@@ -85,9 +85,9 @@ Result<CommandOutput> run_command(const std::vector<std::string>& argv, const Co
     while (::waitpid(child.pid, &status, 0) < 0 && errno == EINTR) {
     }
     if (!in_time && options.given_up && options.given_up())
-        return make_error(Code::Cancelled, "{}: given up", argv[0]);
+        return make_error(Code::Cancelled, "{}: cancelled", argv[0]);
     if (!in_time)
-        return make_error(Code::DeadlineExceeded, "{}: no end after {}", argv[0],
+        return make_error(Code::DeadlineExceeded, "{}: timed out after {}", argv[0],
                           format_duration(options.timeout_ns));
     result.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     return result;

@@ -43,7 +43,7 @@ Status check_overrides(const Overrides& overrides, const Layout& layout) {
         DROVER_CHECK(check_path(entry.second));
         const std::string* root = layout.hierarchy(entry.first);
         if (!root)
-            return make_error(Code::InvalidArgument, "cgroup controller \"{}\": is not mounted, there are {}",
+            return make_error(Code::InvalidArgument, "cgroup controller \"{}\" is not mounted (mounted: {})",
                               entry.first, join(layout.controllers(), ", "));
         const auto [other, is_new] = seen.emplace(*root, &entry);
         if (!is_new && other->second->second != entry.second)
@@ -95,7 +95,8 @@ Status hand_down_controllers(const std::string& dir) {
     // controllers the kernel would do it all the same, and then let no process into the groups below.
     auto procs = path_exists(dir + "/cgroup.type") ? read_file(dir + "/cgroup.procs", 64u << 20) : std::string();
     if (procs && !trim(*procs).empty())
-        return Error::from_errno(fmt::format("cgroup {}: has processes, so groups below it get no limits", dir), EBUSY);
+        return Error::from_errno(
+            fmt::format("cgroup {} has processes, so its child cgroups cannot have limits", dir), EBUSY);
     for (const std::string& name : names) static_cast<void>(set(dir + "/cgroup.subtree_control", "+" + name));
     return {};
 }
@@ -174,7 +175,7 @@ Status apply_io_weight_v2(const std::string& root, const std::string& dir, uint6
     const auto model = read_file(root + "/io.cost.qos", 1 << 20);
     if (!bfq && (!model || model->find("enable=1") == std::string::npos))
         log::warn("cgroup",
-                  "io_weight has no effect: no disk has the scheduler bfq or is enabled in io.cost.qos",
+                  "io_weight has no effect: no disk uses the bfq scheduler or is enabled in io.cost.qos",
                   {{"cgroup", dir}});
     return {};
 }
@@ -368,8 +369,9 @@ Status Cgroup::kill_tree(int64_t timeout_ns) {
             if (frozen) DROVER_CHECK(freeze(false));
         }
         if (mono_now() > deadline)
-            return make_error(Code::DeadlineExceeded, "cgroup {}: {} processes do not die, pid {} among them",
-                              path_, left.size(), left.front());
+            return make_error(Code::DeadlineExceeded,
+                              "cgroup {}: timed out killing its processes ({} left, including PID {})", path_,
+                              left.size(), left.front());
         std::this_thread::sleep_for(std::chrono::milliseconds(nap_ms));
     }
 }
@@ -389,8 +391,9 @@ Status Cgroup::remove(int64_t timeout_ns) {
         if (failed != EBUSY && failed != EINTR)
             return Error::from_errno(fmt::format("rmdir {}", where), failed);
         if (mono_now() > deadline)
-            return make_error(Code::FailedPrecondition, "rmdir {}: the group is still in use by {} processes",
-                              where, procs().value_or(std::vector<pid_t>()).size());
+            return make_error(Code::FailedPrecondition,
+                              "rmdir {}: the cgroup is still in use (processes: {})", where,
+                              procs().value_or(std::vector<pid_t>()).size());
         std::this_thread::sleep_for(std::chrono::milliseconds(nap_ms));
     }
 }

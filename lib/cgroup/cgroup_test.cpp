@@ -72,7 +72,8 @@ TEST(Cgroup, OverridesMoveSingleHierarchies) {
     };
     EXPECT_EQ(message({{"cpu", "x"}, {"cpuacct", "y"}}),
               "cgroup controllers cpu and cpuacct share a hierarchy, found \"x\" and \"y\" for them");
-    EXPECT_EQ(message({{"pids", "x"}}), "cgroup controller \"pids\": is not mounted, there are cpu, cpuacct, memory");
+    EXPECT_EQ(message({{"pids", "x"}}),
+              "cgroup controller \"pids\" is not mounted (mounted: cpu, cpuacct, memory)");
     EXPECT_NE(message({{"cpu", "../x"}}), "");
 }
 

@@ -43,7 +43,7 @@ Result<Key> Key::random() {
 
 Result<Key> Key::from(std::string_view bytes) {
     if (bytes.size() != kBytes && bytes.size() != 24 && bytes.size() != 16)
-        return make_error(Code::DataLoss, "the key has {} bytes, {} are expected", bytes.size(), kBytes);
+        return make_error(Code::DataLoss, "the key has {} bytes, expected {}", bytes.size(), kBytes);
     Key key;
     key.size_ = bytes.size();
     std::copy(bytes.begin(), bytes.end(), key.bytes_.begin());

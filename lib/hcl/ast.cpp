@@ -94,7 +94,7 @@ Value evaluate_as(const Expression& expression, const EvalContext& context, cons
     if (converted) return std::move(*converted);
     diagnostics.error(
         "Incorrect attribute value type",
-        fmt::format("The value of {} does not fit: {}.", quote(attribute_name), converted.error().message()),
+        fmt::format("Invalid value for {}: {}.", quote(attribute_name), converted.error().message()),
         expression.range());
     return Value::unknown(wanted);
 }
@@ -137,7 +137,7 @@ Type object_type(const StaticCall& call, const Range& range, Diagnostics& diagno
             if (text.kind() == Kind::String && text.has_value()) name = text.as_string();
         }
         if (!name) {
-            diagnostics.error(kInvalidType, "The name of an attribute must be a plain word.", key->range());
+            diagnostics.error(kInvalidType, "The name of an attribute must be an identifier.", key->range());
             continue;
         }
         attributes.insert_or_assign(*name, type_from_expression(*value, diagnostics));

@@ -17,13 +17,13 @@ Value paid(Value value, const EvalContext& context, const Range& range, Diagnost
 // A key as text; unknown after an error or when it is not known.
 Value as_key(const Value& key, const Range& range, Diagnostics& diagnostics) {
     if (key.is_null()) {
-        diagnostics.error("Null value as key", "A key must be text, and this is null.", range);
+        diagnostics.error("Null value as key", "A key must be a string, found null.", range);
         return Value::unknown();
     }
     Result<Value> text = convert(key, Type::string());
     if (text) return std::move(*text);
     diagnostics.error("Incorrect key type",
-                      fmt::format("A key must be text, found {}.", key.type().friendly_name()), range);
+                      fmt::format("A key must be a string, found {}.", key.type().friendly_name()), range);
     return Value::unknown();
 }
 
@@ -41,10 +41,10 @@ Value ObjectKey::evaluate(const EvalContext& context, Diagnostics& diagnostics) 
     std::optional<std::string> name = wrapped->as_keyword();
     if (name) return Value(*name);
     if (wrapped->as_traversal()) {
-        diagnostics.error(
-            "Ambiguous attribute key",
-            "This can be a reference or plain text. Put a reference in parentheses, text in quotes.",
-            range());
+        diagnostics.error("Ambiguous attribute key",
+                          "This key could be a reference or a literal name. Put a reference in parentheses, "
+                          "or a name in quotes.",
+                          range());
         return Value::unknown();
     }
     return wrapped->evaluate(context, diagnostics);
@@ -78,7 +78,7 @@ std::optional<std::vector<std::pair<Value, Value>>> walk(const For& loop, const 
     if (diagnostics.error_count() != before) return std::nullopt;
     if (collection.is_null()) {
         diagnostics.error("Iteration over null value",
-                          "'for' needs a list, set, tuple, map or object after 'in', and this is null.",
+                          "'for' needs a list, set, tuple, map or object after 'in', found null.",
                           loop.collection->range());
         return std::nullopt;
     }
@@ -107,7 +107,7 @@ std::optional<bool> passes(const For& loop, const EvalContext& context, Diagnost
     Value value = loop.condition->evaluate(context, diagnostics);
     if (diagnostics.error_count() != before) return std::nullopt;
     if (value.is_null()) {
-        diagnostics.error("Invalid 'for' condition", "'if' needs true or false, and this is null.",
+        diagnostics.error("Invalid 'for' condition", "'if' needs true or false, found null.",
                           loop.condition->range());
         return std::nullopt;
     }
@@ -207,17 +207,17 @@ Value Template::evaluate(const EvalContext& context, Diagnostics& diagnostics) c
             continue;
         }
         if (value.is_null()) {
-            diagnostics.error("Invalid template interpolation value", "This is null, which has no text form.",
-                              part->range(), range());
+            diagnostics.error("Invalid template interpolation value",
+                              "A null value cannot be converted to a string.", part->range(), range());
             known = false;
             continue;
         }
         Result<Value> text = convert(value, Type::string());
         if (!text) {
-            diagnostics.error("Invalid template interpolation value",
-                              fmt::format("Only a string, number or bool has a text form, found {}.",
-                                          value.type().friendly_name()),
-                              part->range(), range());
+            diagnostics.error(
+                "Invalid template interpolation value",
+                fmt::format("Expected a string, number or bool, found {}.", value.type().friendly_name()),
+                part->range(), range());
             known = false;
         } else if (!text->is_known()) {
             known = false;

@@ -193,11 +193,11 @@ class ExpandedBody : public Body {
             diagnostics.error(kInvalid, why, for_each.expression->range());
             return false;
         };
-        if (items.is_null()) return refuse("A list, set, tuple, map or object is needed, and this is null.");
+        if (items.is_null()) return refuse("Expected a list, set, tuple, map or object, found null.");
         if (!items.is_known()) return refuse("The value is not known here.");
         if (!is_iterable(items.type())) {
             diagnostics.error(kInvalid,
-                              fmt::format("A list, set, tuple, map or object is needed, found {}.",
+                              fmt::format("Expected a list, set, tuple, map or object, found {}.",
                                           items.type().friendly_name()),
                               for_each.expression->range());
             return false;
@@ -220,9 +220,10 @@ class ExpandedBody : public Body {
         if (const Attribute* iterator = content.attribute("iterator")) {
             std::optional<std::string> name = iterator->expression->as_keyword();
             if (!name) {
-                diagnostics.error("Invalid expression",
-                                  "iterator takes a plain word, the name that content uses for the element.",
-                                  iterator->expression->range());
+                diagnostics.error(
+                    "Invalid expression",
+                    "iterator must be an identifier: the name that the content block uses for each element.",
+                    iterator->expression->range());
                 return false;
             }
             spec.iterator = *name;
@@ -240,8 +241,8 @@ class ExpandedBody : public Body {
             diagnostics.error(spec.labels.size() < wanted->label_names.size()
                                   ? "Insufficient dynamic block labels"
                                   : "Extraneous dynamic block label",
-                              fmt::format("A {} block takes {} of them, found {}.", block.labels[0],
-                                          wanted->label_names.size(), spec.labels.size()),
+                              fmt::format("Wrong number of labels for a {} block: expected {}, found {}.",
+                                          block.labels[0], wanted->label_names.size(), spec.labels.size()),
                               content.missing_item_range, block.def_range);
             return false;
         }
@@ -281,8 +282,8 @@ class ExpandedBody : public Body {
                 Value label = evaluate_as(*expression, scoped, Type::string(), "labels", diagnostics);
                 ok = ok && label.has_value();
                 if (label.is_null())
-                    diagnostics.error("Invalid dynamic block label",
-                                      "A label must be text, and this is null.", expression->range());
+                    diagnostics.error("Invalid dynamic block label", "A label must be a string, found null.",
+                                      expression->range());
                 if (!ok) break;
                 made.labels.push_back(label.as_string());
                 made.label_ranges.push_back(expression->range());

@@ -139,7 +139,7 @@ Value Conditional::evaluate(const EvalContext& context, Diagnostics& diagnostics
         return Value::unknown();
     }
     if (chosen.is_null()) {
-        diagnostics.error("Null condition", "A condition must be true or false, and this is null.",
+        diagnostics.error("Null condition", "A condition must be true or false, found null.",
                           condition->range());
         return Value::unknown();
     }
@@ -203,7 +203,7 @@ Value operand(Operator op, const ExpressionPtr& expression, std::string_view whi
     if (value.is_null()) {
         diagnostics.error(
             "Operation failed",
-            fmt::format("The operator needs a {}, and this is null.", operand_type(op).friendly_name()),
+            fmt::format("The operator needs a {}, found null.", operand_type(op).friendly_name()),
             expression->range());
         return Value::unknown();
     }
@@ -211,7 +211,7 @@ Value operand(Operator op, const ExpressionPtr& expression, std::string_view whi
     Result<Value> converted = convert(value, operand_type(op));
     if (converted) return std::move(*converted);
     diagnostics.error("Invalid operand",
-                      fmt::format("The {}operand does not fit: {}.", which, converted.error().message()),
+                      fmt::format("The {}operand is invalid: {}.", which, converted.error().message()),
                       expression->range());
     return Value::unknown();
 }
@@ -311,11 +311,11 @@ std::optional<std::vector<Argument>> gather_arguments(const Call& call, const Ev
         if (diagnostics.error_count() != before) break;
         if (value.is_null()) {
             diagnostics.error("Invalid expanding argument value",
-                              "Only a list, set or tuple can be spread with ..., and this is null.",
+                              "Only a list, set or tuple can be expanded with ..., found null.",
                               expression.range());
         } else if (!value.type().is_sequence() && !value.type().is_any()) {
             diagnostics.error("Invalid expanding argument value",
-                              fmt::format("Only a list, set or tuple can be spread with ..., found {}.",
+                              fmt::format("Only a list, set or tuple can be expanded with ..., found {}.",
                                           value.type().friendly_name()),
                               expression.range());
         } else if (!value.is_known()) {
@@ -401,7 +401,7 @@ Value Call::evaluate(const EvalContext& context, Diagnostics& diagnostics) const
                               range());
         } else {
             diagnostics.error("Error in function call",
-                              fmt::format("{} gives no result: {}.", quote(name), error.message), range());
+                              fmt::format("Call to {} failed: {}.", quote(name), error.message), range());
         }
         return Value::unknown(function->result);
     };

@@ -109,8 +109,8 @@ CallResult subnet(const Arguments& a) {
             1, fmt::format("a /{} range cannot be split by {} more bits", prefix->length, *more));
     }
     if (!fits_bits(*number, *more)) {
-        return argument_error(2,
-                              fmt::format("{} more bits give no subnet with the number {}", *more, *number));
+        return argument_error(
+            2, fmt::format("extending the prefix by {} bits yields no subnet number {}", *more, *number));
     }
     prefix->length += *more;
     add_at(*prefix, prefix->length, *number);
@@ -140,12 +140,14 @@ CallResult subnets(const Arguments& a) {
         for (size_t bit = 0; bit < base->length; ++bit) {
             auto mask = static_cast<uint8_t>(0x80u >> bit % 8);
             if ((aligned.bytes[bit / 8] & mask) != (base->bytes[bit / 8] & mask)) {
-                return argument_error(i, fmt::format("there is no room left for a /{} subnet", made.length));
+                return argument_error(
+                    i, fmt::format("not enough address space left for a /{} subnet", made.length));
             }
         }
         bool full = !out.empty() && aligned.bytes == base->bytes;
         if (full)
-            return argument_error(i, fmt::format("there is no room left for a /{} subnet", made.length));
+            return argument_error(i,
+                                  fmt::format("not enough address space left for a /{} subnet", made.length));
         out.push_back(Value(aligned.text()));
         next = aligned;
         add_at(next, made.length, 1);

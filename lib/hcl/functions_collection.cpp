@@ -226,7 +226,7 @@ CallResult lookup(const Arguments& a) {
     if (!a[0].type().is_mapping()) return argument_error(0, "a map or object is required");
     auto found = a[0].as_mapping().find(a[1].as_string());
     if (found != a[0].as_mapping().end()) return found->second;
-    if (a.size() > 3) return call_error("it takes two or three arguments");
+    if (a.size() > 3) return call_error("expected two or three arguments");
     if (a.size() < 3)
         return call_error(
             fmt::format("there is no key {}, and no default is given", quote(a[1].as_string())));
@@ -257,7 +257,7 @@ CallResult merge(const Arguments& a) {
 }
 
 CallResult range(const Arguments& a) {
-    if (a.empty() || a.size() > 3) return call_error("it takes one to three arguments");
+    if (a.empty() || a.size() > 3) return call_error("expected one to three arguments");
     Number start = a.size() > 1 ? a[0].as_number() : Number();
     Number end = a.size() > 1 ? a[1].as_number() : a[0].as_number();
     bool down = Number::compare(end, start) < 0;
@@ -268,7 +268,7 @@ CallResult range(const Arguments& a) {
     Value::Sequence out;
     for (Number at = start; down ? Number::compare(at, end) > 0 : Number::compare(at, end) < 0;) {
         if (out.size() >= kRangeValuesMax) {
-            return call_error(fmt::format("that would be more than {} numbers", kRangeValuesMax));
+            return call_error(fmt::format("the range has more than {} numbers", kRangeValuesMax));
         }
         out.push_back(Value(at));
         std::optional<Number> next = Number::add(at, step);
@@ -309,7 +309,8 @@ CallResult zipmap(const Arguments& a) {
     if (!elements) return tl::unexpected(elements.error());
     const Value::Sequence& names = a[0].as_sequence();
     if (names.size() != elements->size()) {
-        return call_error(fmt::format("there are {} keys for {} values", names.size(), elements->size()));
+        return call_error(fmt::format("the lists must have the same length (keys: {}, values: {})",
+                                      names.size(), elements->size()));
     }
     Value::Mapping out;
     for (size_t i = 0; i < names.size(); ++i) {

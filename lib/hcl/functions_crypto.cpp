@@ -67,13 +67,13 @@ std::string bcrypt_salt(std::string_view bytes) {
 CallResult bcrypt(const Arguments& a, const FunctionEnvironment& environment) {
     // Each step of cost doubles the work: 15 takes about two seconds, more would let one call stop a server.
     constexpr int64_t kCostMax = 15;
-    if (a.size() > 2) return call_error("it takes one or two arguments");
+    if (a.size() > 2) return call_error("expected one or two arguments");
     std::optional<int64_t> cost = a.size() == 2 ? a[1].as_number().to_int64() : 10;
     if (!cost || *cost < 4 || *cost > kCostMax)
         return argument_error(1, fmt::format("must be a whole number from 4 to {}", kCostMax));
     if (a[0].as_string().size() > 72) return argument_error(0, "bcrypt takes at most 72 bytes");
     std::string random = environment.random_bytes(16);
-    if (random.size() != 16) return call_error("there is no source of randomness here");
+    if (random.size() != 16) return call_error("random values are not available here");
     std::string setting = fmt::format("$2b${:02}${}", *cost, bcrypt_salt(random));
     crypt_data data{};
     const char* hash = crypt_r(a[0].as_string().c_str(), setting.c_str(), &data);
@@ -125,7 +125,7 @@ void add_crypto_functions(Functions& table, std::shared_ptr<const FunctionEnviro
     table["uuidv5"] = function({text("namespace"), text("name")}, s, uuid_v5);
     table["uuidv4"] = function({}, s, [environment](const Arguments&) -> CallResult {
         std::string random = environment->random_bytes(16);
-        if (random.size() != 16) return call_error("there is no source of randomness here");
+        if (random.size() != 16) return call_error("random values are not available here");
         return Value(uuid_text(std::move(random), 4));
     });
     table["bcrypt"] = variadic({text("str")}, number("cost"), s,

@@ -109,7 +109,7 @@ CallResult file_set(const Arguments& a, const FunctionEnvironment& environment) 
     re2::RE2::Options options;
     options.set_log_errors(false);
     re2::RE2 matcher(pattern.value_or("("), options);
-    if (!pattern || !matcher.ok()) return argument_error(1, "this is no pattern for file names");
+    if (!pattern || !matcher.ok()) return argument_error(1, "invalid glob pattern");
     Result<std::vector<std::string>> names =
         environment.files_below(absolute(a[0].as_string(), environment), kFilesetEntriesMax);
     if (!names) return argument_error(0, names.error().message());

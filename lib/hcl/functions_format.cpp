@@ -170,7 +170,7 @@ Text format_text(const Verb& verb, const Value& value) {
 
 Text format_one(const Verb& verb, const Value& value) {
     if (verb.letter == 'v') return format_as_is(verb, value);
-    if (value.is_null()) return tl::unexpected(std::string("null has no text form"));
+    if (value.is_null()) return tl::unexpected(std::string("null cannot be formatted"));
     if (verb.letter == 's' || verb.letter == 'q') return format_text(verb, value);
     if (verb.letter == 't') {
         Result<Value> as_bool = convert(value, Type::boolean());
@@ -194,7 +194,7 @@ Text format_one(const Verb& verb, const Value& value) {
     if (verb.letter == 'c') {
         std::optional<uint64_t> point = number.to_uint64();
         if (!point || *point > 0x10FFFF)
-            return tl::unexpected(std::string("a Unicode character number is required"));
+            return tl::unexpected(std::string("a Unicode code point is required"));
         std::string out;
         append_utf8(out, static_cast<uint32_t>(*point));
         return padded_text(verb, out);
@@ -229,16 +229,17 @@ tl::expected<std::string, CallError> format_values(const std::string& format,
         used = std::max(used, verb->argument + 1);
         Text text = format_one(*verb, values[verb->argument]);
         if (!text) {
-            return argument_error(verb->argument + 1, fmt::format("{} at offset {} cannot show this: {}",
-                                                                  quote(verb->text), start, text.error()));
+            return argument_error(verb->argument + 1,
+                                  fmt::format("{} at offset {} cannot format this value: {}",
+                                              quote(verb->text), start, text.error()));
         }
         out += *text;
         if (out.size() > kFunctionBytesMax) return result_too_large();
     }
     if (used < values.size()) {
-        return call_error(used == 0
-                              ? std::string("the format shows none of the arguments")
-                              : fmt::format("the format shows only {} of {} arguments", used, values.size()));
+        return call_error(
+            used == 0 ? std::string("the format string uses none of the arguments")
+                      : fmt::format("the format string uses only {} of {} arguments", used, values.size()));
     }
     return out;
 }
@@ -257,9 +258,8 @@ CallResult format_list(const Arguments& a) {
         size_t count = a[i].as_sequence().size();
         if (rows && *rows != count) {
             return argument_error(
-                i,
-                fmt::format("all lists must be of one length: argument {} has {} elements, one before it {}",
-                            i, count, *rows));
+                i, fmt::format("all lists must have the same length: argument {} has length {}, expected {}",
+                               i, count, *rows));
         }
         rows = count;
     }

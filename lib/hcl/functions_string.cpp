@@ -111,7 +111,7 @@ CallResult join_texts(const Arguments& a) {
         for (const Value& element : a[i].as_sequence()) {
             if (element.is_null()) {
                 return argument_error(
-                    i, fmt::format("element {} is null, which has no text form", parts.size()));
+                    i, fmt::format("element {} is null and cannot be converted to a string", parts.size()));
             }
             parts.push_back(&element.as_string());
             bytes += element.as_string().size() + a[0].as_string().size();
@@ -185,7 +185,7 @@ CallResult replace_pattern(const Arguments& a) {
 CallResult sorted(const Arguments& a) {
     Value::Sequence out = a[0].as_sequence();
     for (const Value& value : out) {
-        if (value.is_null()) return argument_error(0, "null has no place in a sorted list");
+        if (value.is_null()) return argument_error(0, "cannot sort a list that contains null");
     }
     std::sort(out.begin(), out.end(),
               [](const Value& x, const Value& y) { return x.as_string() < y.as_string(); });

@@ -115,7 +115,8 @@ TEST(HclFunctions, RandomnessComesFromOutside) {
     EXPECT_EQ(evaluate("uuidv4()", files), "\"11111111-1111-4111-9111-111111111111\"");
     EXPECT_EQ(evaluate("uuidv5(\"dns\", \"www.example.com\")", files),
               "\"2ed6657d-e927-568b-95e1-2665a8aea6a2\"");
-    EXPECT_NE(evaluate("uuidv4()", closed_environment()).find("no source of randomness"), std::string::npos);
+    EXPECT_NE(evaluate("uuidv4()", closed_environment()).find("random values are not available"),
+              std::string::npos);
     // A known pair of this salt and password, so that the text is bcrypt's and not just something of its
     // shape.
     std::string hash = evaluate("bcrypt(\"secret\", 4)", files);

@@ -157,7 +157,7 @@ class JsonReader {
         std::optional<uint32_t> unit = selector == 'u' ? hex4(2) : std::nullopt;
         if (!unit) {
             fail("Invalid escape sequence",
-                 "After a backslash one of \"\\/bfnrt is known, or u and four hexadecimal digits.", here());
+                 "After a backslash, expected one of \"\\/bfnrt, or u and four hexadecimal digits.", here());
             return false;
         }
         in_.advance(6);

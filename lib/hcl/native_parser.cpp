@@ -187,7 +187,7 @@ bool NativeParser::report_bad_token(const Token& token) {
             return true;
         case Tok::Backtick:
             error("Invalid character",
-                  "Backticks have no meaning here. For text of several lines write <<EOT, the lines, and a "
+                  "Backticks have no meaning here. For a multi-line string, write <<EOT, the lines, and a "
                   "line with EOT.",
                   range(token));
             return true;
@@ -211,7 +211,7 @@ bool NativeParser::report_bad_token(const Token& token) {
             if (token.kind == Tok::Ampersand) hint = " For \"and\" write &&.";
             if (token.kind == Tok::Pipe) hint = " For \"or\" write ||.";
             if (token.kind == Tok::Tilde) hint = " For \"not\" write !.";
-            error("Unsupported operator", "There are no operators on bits." + hint, range(token));
+            error("Unsupported operator", "Bitwise operators are not supported." + hint, range(token));
             return true;
         }
         default:

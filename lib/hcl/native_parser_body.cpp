@@ -145,7 +145,8 @@ bool NativeParser::end_attribute(bool single_line) {
     if (end.kind == Tok::CloseBrace) return true;
     if (end.kind == Tok::Comma) {
         error(kInvalidSingle,
-              "A block on one line holds one argument. Give each of several a line of its own.", range(end));
+              "A single-line block can have only one argument. Put each argument on its own line.",
+              range(end));
     } else if (end.kind == Tok::Newline) {
         error(kInvalidSingle, "Close the block on this line, or start a new line after its {.", range(end));
     } else if (!report_bad_token(end)) {

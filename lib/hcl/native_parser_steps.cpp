@@ -66,7 +66,8 @@ ExpressionPtr NativeParser::parse_legacy_index(ExpressionPtr from, const Token& 
         if (!key || text.substr(0, end).find_first_not_of("0123456789") != std::string_view::npos ||
             end == 0) {
             return fail("Invalid legacy index syntax",
-                        "Expected a whole number after each dot. Better write [0].", range(number));
+                        "Expected a whole number after each dot. Prefer the index syntax, such as [0].",
+                        range(number));
         }
         TraversalStep step{TraversalStep::Kind::Index, {}, Value(*key), range(dot.start, number.end)};
         Pos start = from->range().start;

@@ -144,8 +144,7 @@ bool NativeParser::parse_escape(std::string& text) {
             point = point << 4 | digit;
         }
         if (point > 0x10FFFF || (point >= 0xD800 && point < 0xE000)) {
-            error("Invalid escape sequence", "This is not the number of a Unicode character.",
-                  range(start, start));
+            error("Invalid escape sequence", "This is not a valid Unicode code point.", range(start, start));
             return false;
         }
         append_utf8(text, point);
@@ -270,8 +269,8 @@ bool NativeParser::parse_pieces(TemplateForm form, std::string_view marker, std:
             if (!parse_escape(text)) return false;
         } else if (form == TemplateForm::Quoted && c == '\n') {
             error("Invalid multi-line string",
-                  "The closing \" must be on the same line. Write \\n for a line break, or use <<EOT for "
-                  "text of several lines.",
+                  "The closing \" must be on the same line. Write \\n for a line break, or use <<EOT for a "
+                  "multi-line string.",
                   range(start, scanner_.pos()));
             return false;
         } else {

@@ -60,7 +60,7 @@ Value index_sequence(const Value& value, const Value& key, const Range& range, D
     constexpr const char* kInvalid = "Invalid index";
     Result<Value> number = convert(key, Type::number());
     if (!number) {
-        diagnostics.error(kInvalid, fmt::format("The index does not fit: {}.", number.error().message()),
+        diagnostics.error(kInvalid, fmt::format("The index is invalid: {}.", number.error().message()),
                           range);
         return Value::unknown();
     }
@@ -101,7 +101,7 @@ Value get_index(const Value& value, const Value& key, const Range& range, Diagno
     if (type.is_mapping()) {
         Result<Value> name = convert(key, Type::string());
         if (!name) {
-            diagnostics.error(kInvalid, fmt::format("The key does not fit: {}.", name.error().message()),
+            diagnostics.error(kInvalid, fmt::format("The key is invalid: {}.", name.error().message()),
                               range);
             return Value::unknown();
         }

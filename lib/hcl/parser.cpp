@@ -21,10 +21,9 @@ bool is_unreadable(std::string_view text, const std::string& filename, Diagnosti
         return true;
     }
     if (text.size() <= kSourceBytesMax) return false;
-    diagnostics.error(
-        "Source too large",
-        fmt::format("The text has {} bytes; at most {} are read.", text.size(), kSourceBytesMax),
-        Range{filename, {}, {}});
+    diagnostics.error("Source too large",
+                      fmt::format("The source has {} bytes; the limit is {}.", text.size(), kSourceBytesMax),
+                      Range{filename, {}, {}});
     return true;
 }
 

@@ -21,7 +21,7 @@ class SourceTokenizer {
             return take({Tok::Invalid, line(), CommentStyle::Line});
         if (rest.starts_with("/*")) {
             const size_t end = rest.find("*/", 2);
-            if (end == rest.npos) return unexpected("a comment without an end", "*/");
+            if (end == rest.npos) return unexpected("an unterminated comment", "*/");
             return take({Tok::Invalid, rest.substr(0, end + 2), CommentStyle::Block});
         }
         const Token token = scanner_.next();

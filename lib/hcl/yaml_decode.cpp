@@ -111,7 +111,7 @@ class YamlReader {
             return with_properties(event_.data.sequence_start, [&] { return sequence(depth + 1); });
         if (event_.type == YAML_MAPPING_START_EVENT)
             return with_properties(event_.data.mapping_start, [&] { return mapping(depth + 1); });
-        if (event_.type != YAML_ALIAS_EVENT) fail("a value is expected");
+        if (event_.type != YAML_ALIAS_EVENT) fail("expected a value");
         const std::string name = string_of(event_.data.alias.anchor);
         const auto found = anchors_.find(name);
         if (found == anchors_.end())
@@ -138,14 +138,15 @@ class YamlReader {
     }
 
     Value tagged(const std::string& tag, const Value& value) const {
-        if (tag == "!!null" && !value.is_null()) fail("not null as its tag says");
+        if (tag == "!!null" && !value.is_null()) fail("the value is not null, which its tag requires");
         if (tag == "!!map" || tag == "!!seq" || tag == "!!null") return value;
         const Type wanted = tag == "!!str" || tag == "!" ? Type::string()
                             : tag == "!!bool"            ? Type::boolean()
                                                          : Type::number();
         if (value.is_null() && wanted.kind() == Kind::String) return Value::string("");
         Result<Value> converted = convert(value, wanted);
-        if (!converted) fail(fmt::format("not a {} as its tag says", wanted.friendly_name()));
+        if (!converted)
+            fail(fmt::format("the value is not a {}, which its tag requires", wanted.friendly_name()));
         return std::move(*converted);
     }
 

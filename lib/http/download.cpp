@@ -58,7 +58,7 @@ Status rewind(int file) {
 }
 
 Status too_long(uint64_t bytes_max) {
-    return make_error(Code::ResourceExhausted, "it has more than {} bytes", bytes_max);
+    return make_error(Code::ResourceExhausted, "the download has more than {} bytes", bytes_max);
 }
 
 Status receive(Exchange& response, int file, uint64_t received, uint64_t total,

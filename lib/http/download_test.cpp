@@ -193,12 +193,12 @@ TEST_F(DownloadTest, FailsForOversizedOrMissingFile) {
         peer.read_request();
         peer.write("HTTP/1.1 200 OK\r\nContent-Length: 1000000000000\r\n\r\n");
     });
-    EXPECT_EQ(fetch(sized, {.bytes_max = 5}), "it has more than 5 bytes");
+    EXPECT_EQ(fetch(sized, {.bytes_max = 5}), "the download has more than 5 bytes");
     Server unsized([](Peer& peer) {
         peer.read_request();
         peer.write("HTTP/1.1 200 OK\r\n\r\n0123456789");
     });
-    EXPECT_EQ(fetch(unsized, {.bytes_max = 5}), "it has more than 5 bytes");
+    EXPECT_EQ(fetch(unsized, {.bytes_max = 5}), "the download has more than 5 bytes");
     Server missing([](Peer& peer) {
         peer.read_request();
         peer.answer("no", "404 Not Found");

@@ -249,7 +249,7 @@ Status ExchangeMachine::follow(std::string_view location) {
     // OAuth and AWS send credentials in forms.
     if (!trusted && !request_.body.empty() &&
         find_header(request_.headers, "content-type").starts_with("application/x-www-form-urlencoded"))
-        return make_error(Code::FailedPrecondition, "a form is not sent to another origin ({})",
+        return make_error(Code::FailedPrecondition, "refusing to send a form to another origin ({})",
                           next.origin());
     request_.url = next.text();
     finish();

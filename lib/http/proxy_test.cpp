@@ -43,8 +43,8 @@ TEST(Proxy, RejectsUnsupportedProxyUrl) {
         return proxy_for({address, "", ""}, *parse_url("http://h")).error().message();
     };
     EXPECT_EQ(proxy("socks5://u:secret@p:1080"),
-              "proxy: invalid address 'socks5://...@p:1080': unsupported scheme \"socks5\": http or https is "
-              "expected");
+              "proxy: invalid address 'socks5://...@p:1080': unsupported scheme \"socks5\": expected http or "
+              "https");
     EXPECT_EQ(proxy("https://p:1080"),
               "proxy: invalid address 'https://p:1080': only http:// proxies are supported");
 }

@@ -53,7 +53,7 @@ Status Retrier::wait(Error error, const Headers& headers) {
     const int64_t delay = std::max(requested, with_jitter(backoff, std::random_device()(), Jitter::Half));
     const int64_t until = mono_now() + delay;
     if (requested > policy_.retry_after_max_ns || (requested > 0 && until >= policy_.deadline))
-        return give_up("the service asks to wait " + format_duration(requested));
+        return give_up("the service requested a retry after " + format_duration(requested));
     if (++failures_ >= policy_.attempts_max || until >= policy_.deadline)
         return failures_ > 1 ? give_up(fmt::format("after {} attempts", failures_)) : error;
     if (policy_.on_retry) policy_.on_retry(error, delay);

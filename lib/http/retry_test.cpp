@@ -81,7 +81,8 @@ TEST(RetryTest, FailsAtOnceIfTheServiceAsksForTooLong) {
     const ScriptedService service({raw_response(429, "", "Retry-After: 3600\r\n")});
     const auto response = service.call();
     ASSERT_FALSE(response);
-    EXPECT_EQ(response.error().message(), "bad response code: 429 (the service asks to wait 1h0m0s)");
+    EXPECT_EQ(response.error().message(),
+              "bad response code: 429 (the service requested a retry after 1h0m0s)");
     EXPECT_EQ(service.requests(), 1U);
 }
 

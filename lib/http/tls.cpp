@@ -235,8 +235,8 @@ Result<IoResult> TlsSession::outcome(int result, size_t bytes, std::string_view 
     const int reason = ERR_GET_REASON(ERR_peek_last_error());
     if (reason == SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED) {
         ERR_clear_error();
-        return make_error(Code::FailedPrecondition, "tls: {}: certificate required, and none was shown",
-                          peer_);
+        return make_error(Code::FailedPrecondition,
+                          "tls: {}: certificate required, but no client certificate was sent", peer_);
     }
     if (reason == SSL_R_UNEXPECTED_EOF_WHILE_READING) return lost("unexpected EOF");
     if (reason == SSL_R_WRONG_VERSION_NUMBER && !SSL_is_init_finished(ssl_)) {

@@ -100,9 +100,9 @@ Result<Url> parse_url(std::string_view text) {
     Url url;
     const size_t scheme = text.find("://");
     const std::string name = to_lower(text.substr(0, scheme));
-    if (scheme == text.npos) return invalid(text, "a URL like https://host:port/path is expected");
+    if (scheme == text.npos) return invalid(text, "expected a URL like https://host:port/path");
     if (name != "http" && name != "https")
-        return invalid(text, fmt::format("unsupported scheme \"{}\": http or https is expected", name));
+        return invalid(text, fmt::format("unsupported scheme \"{}\": expected http or https", name));
     url.tls = name == "https";
     std::string_view rest = text.substr(scheme + 3);
     rest = rest.substr(0, rest.find('#'));
@@ -113,7 +113,7 @@ Result<Url> parse_url(std::string_view text) {
     if (const size_t at = authority.rfind('@'); at != authority.npos) {
         auto user_info = percent_decode(authority.substr(0, at));
         if (!user_info)
-            return invalid(text, "in user and password, two hexadecimal digits are expected after %");
+            return invalid(text, "expected two hexadecimal digits after % in the user name or password");
         url.user_info = std::move(*user_info);
         authority.remove_prefix(at + 1);
     }
@@ -123,14 +123,15 @@ Result<Url> parse_url(std::string_view text) {
     if (url.host.empty()) return invalid(text, "the host is missing");
     if (!is_host(url.host) || brackets != (url.host.find(':') != url.host.npos) ||
         (brackets && end == authority.size()))
-        return invalid(text,
-                       "a host has letters, digits, '.', '-' and '_', or is an IPv6 address in brackets");
+        return invalid(
+            text,
+            "expected a host name of letters, digits, '.', '-' and '_', or an IPv6 address in brackets");
     const std::string_view port = authority.substr(end + (brackets ? 1 : 0));
     url.port = url.tls ? kTlsPort : kPlainPort;
     if (port.empty() || port == ":") return url;
     const auto number = parse_uint(port.substr(1));
     if (port[0] != ':' || !number || *number < 1 || *number > UINT16_MAX)
-        return invalid(text, fmt::format("invalid port \"{}\": 1 to 65535 is expected", port.substr(1)));
+        return invalid(text, fmt::format("invalid port \"{}\": expected 1 to 65535", port.substr(1)));
     url.port = static_cast<uint16_t>(*number);
     return url;
 }
@@ -149,7 +150,7 @@ Result<Url> resolve_url(const Url& base, std::string_view location) {
         url.target = escape_loose(without_dots(fmt::format("{}{}", folder, path)) + std::string(query));
     }
     if (url.target.size() > kUrlBytesMax)
-        return invalid(location, fmt::format("it leads to an address of more than {} bytes", kUrlBytesMax));
+        return invalid(location, fmt::format("it resolves to a URL of more than {} bytes", kUrlBytesMax));
     return url;
 }
 

@@ -32,17 +32,17 @@ TEST(Url, EscapesInvalidCharacters) {
 
 TEST(Url, ErrorsOmitPassword) {
     EXPECT_EQ(shown("ftp://u:secret@h/x"),
-              "!invalid address 'ftp://...@h/x': unsupported scheme \"ftp\": http or https is expected");
+              "!invalid address 'ftp://...@h/x': unsupported scheme \"ftp\": expected http or https");
     EXPECT_EQ(shown("u:secret@h/x"),
-              "!invalid address '...@h/x': a URL like https://host:port/path is expected");
+              "!invalid address '...@h/x': expected a URL like https://host:port/path");
     EXPECT_EQ(shown("http:///x?token=secret"), "!invalid address 'http:///x?': the host is missing");
     EXPECT_EQ(shown("http:///x"), "!invalid address 'http:///x': the host is missing");
     EXPECT_EQ(shown("http://h:99999/"),
-              "!invalid address 'http://h:99999/': invalid port \"99999\": 1 to 65535 is expected");
+              "!invalid address 'http://h:99999/': invalid port \"99999\": expected 1 to 65535");
     for (const char* url :
          {"http://h%0d%0aX/", "http://h\r\nX: y/", "http://::1/", "http://[h]/", "http://[::1/"})
-        EXPECT_NE(shown(url).find("a host has letters"), std::string::npos) << shown(url);
-    EXPECT_EQ(shown("https:?"), "!invalid address 'https:?': a URL like https://host:port/path is expected");
+        EXPECT_NE(shown(url).find("expected a host name of letters"), std::string::npos) << shown(url);
+    EXPECT_EQ(shown("https:?"), "!invalid address 'https:?': expected a URL like https://host:port/path");
 }
 
 TEST(Url, ResolvesRelativeLocations) {
@@ -57,9 +57,8 @@ TEST(Url, ResolvesRelativeLocations) {
     EXPECT_EQ(to(""), "https://h:81/a/b/c?q=1");
     EXPECT_EQ(to("//other/x"), "https://other/x");
     EXPECT_EQ(to("http://other:82/x"), "http://other:82/x");
-    EXPECT_EQ(
-        to("file:///etc/passwd"),
-        "!invalid address 'file:///etc/passwd': unsupported scheme \"file\": http or https is expected");
+    EXPECT_EQ(to("file:///etc/passwd"),
+              "!invalid address 'file:///etc/passwd': unsupported scheme \"file\": expected http or https");
 }
 
 }  // namespace

@@ -138,8 +138,9 @@ void check_limits(std::string& findings, const agentconfig::Limits& limits) {
     for (auto [name, text] : {std::pair{"https_handshake_timeout", limits.https_handshake_timeout()},
                               std::pair{"rpc_handshake_timeout", limits.rpc_handshake_timeout()}})
         if (const auto time = parse_duration(text); !time || *time < 0 || *time > kHour)
-            findings += fmt::format(
-                "limits: {} is \"{}\"; expected a time like \"5s\", or \"0s\" for no limit\n", name, text);
+            findings +=
+                fmt::format("limits: {} is \"{}\"; expected a duration like \"5s\", or \"0s\" for no limit\n",
+                            name, text);
 }
 
 void check_audit(std::string& findings, const agentconfig::Audit& audit) {
@@ -156,13 +157,14 @@ void check_audit(std::string& findings, const agentconfig::Audit& audit) {
         one_of("sink: delivery_guarantee", sink.delivery_guarantee(), "enforced", "best-effort");
         one_of("sink: format", sink.format(), "json");
         if (!sink.path().starts_with('/') && (sink.has_path() || sink.type() == "socket"))
-            findings += fmt::format("audit: sink: path is \"{}\", expected an absolute one\n", sink.path());
+            findings += fmt::format("audit: sink: path is \"{}\", expected an absolute path\n", sink.path());
         if (sink.has_mode() && sink.mode().find_first_not_of("01234567") != std::string::npos)
-            findings += fmt::format("audit: sink: mode is \"{}\", expected one like \"0600\"\n", sink.mode());
+            findings += fmt::format("audit: sink: mode is \"{}\", expected an octal mode like \"0600\"\n",
+                                    sink.mode());
         if (std::min({sink.rotate_bytes(), sink.rotate_duration(), sink.rotate_max_files()}) < 0)
             findings +=
-                "audit: sink: rotate_bytes, rotate_duration and rotate_max_files are 0 (never, all) or "
-                "more\n";
+                "audit: sink: rotate_bytes, rotate_duration and rotate_max_files must not be negative (0 "
+                "means no limit)\n";
     }
     for (const auto& filter : audit.filter()) {
         one_of("filter: type", filter.type(), "HTTPEvent");
@@ -177,9 +179,8 @@ void check_audit(std::string& findings, const agentconfig::Audit& audit) {
 Status validate_agent_config(const AgentConfig& c, bool dev) {
     if (!c.server().enabled() && !c.client().enabled())
         return Error(Code::InvalidArgument,
-                     "Neither server nor client is enabled: this agent would do nothing. Write \"enabled = "
-                     "true\" into "
-                     "server { }, client { } or both, or start it with -dev.");
+                     "Neither server nor client is enabled: this agent would do nothing. Set \"enabled = "
+                     "true\" in server { }, client { } or both, or start it with -dev.");
     std::string findings;
     if (!dev) {
         if (c.data_dir().empty())
@@ -202,11 +203,12 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
     if (const auto& engine = log.engine(); !engine.empty() && engine != "raft" && engine != "etcd")
         findings += fmt::format("server: log: engine is \"{}\", expected \"raft\" or \"etcd\"\n", engine);
     else if (engine != "etcd" && log.endpoints_size() > 0)
-        findings += "server: log: endpoints are those of etcd; expected engine = \"etcd\" with them\n";
+        findings += "server: log: endpoints requires engine = \"etcd\"\n";
     // What protects a cluster must not be left out silently.
     if (c.tls().verify_https_client() && !c.tls().http())
         findings +=
-            "tls: verify_https_client is true and http is false: nobody would be asked for a certificate\n";
+            "tls: verify_https_client is true and http is false: client certificates cannot be verified "
+            "without HTTPS\n";
     if (c.tls().rpc() || c.tls().rpc_upgrade_mode() || c.tls().http())
         for (auto [name, file] :
              {std::pair{"ca_file", c.tls().ca_file()}, std::pair{"cert_file", c.tls().cert_file()},
@@ -220,7 +222,7 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
                                 name);
     if (c.client().min_dynamic_port() < 1 || c.client().max_dynamic_port() > 65535 ||
         c.client().min_dynamic_port() > c.client().max_dynamic_port())
-        findings += fmt::format("client: dynamic ports {} to {} are no range within 1 to 65535\n",
+        findings += fmt::format("client: dynamic ports {} to {} are not a valid range within 1 to 65535\n",
                                 c.client().min_dynamic_port(), c.client().max_dynamic_port());
     if (const int64_t mtu = c.client().bridge_network_mtu(); mtu != 0 && (mtu < 576 || mtu > 65535))
         findings += fmt::format("client: bridge_network_mtu: expected 576 to 65535, found {}\n", mtu);
@@ -238,12 +240,14 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
                                     volume.path());
     for (char ch : c.client().node_pool())
         if (!(std::isalnum(static_cast<unsigned char>(ch)) || ch == '-' || ch == '_')) {
-            findings += fmt::format("client: node_pool \"{}\" may only hold letters, digits, '-' and '_'\n",
-                                    c.client().node_pool());
+            findings +=
+                fmt::format("client: node_pool \"{}\" may only contain letters, digits, '-' and '_'\n",
+                            c.client().node_pool());
             break;
         }
     if (c.client().node_pool() == "all")
-        findings += "client: node_pool \"all\" is what jobs call every pool; expected the name of one\n";
+        findings +=
+            "client: node_pool \"all\" is reserved for jobs that run in every pool; choose another name\n";
     if (c.client().users().dynamic_user_min() > c.client().users().dynamic_user_max())
         findings += fmt::format("client: users: dynamic_user_min {} is above dynamic_user_max {}\n",
                                 c.client().users().dynamic_user_min(), c.client().users().dynamic_user_max());

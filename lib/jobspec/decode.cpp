@@ -307,10 +307,10 @@ void BodyDecoder::attribute(const hcl::Attribute& attribute, const FieldDescript
 bool BodyDecoder::only_one(const std::vector<const hcl::Block*>& blocks) {
     if (blocks.size() < 2) return true;
     const auto& type = blocks[0]->type;
-    diagnostics_.error(fmt::format("Duplicate {} block", type),
-                       fmt::format("A second {} block is one too many; the first is at {}.", type,
-                                   blocks[0]->def_range.text()),
-                       blocks[1]->def_range);
+    diagnostics_.error(
+        fmt::format("Duplicate {} block", type),
+        fmt::format("Only one {} block is allowed; the first is at {}.", type, blocks[0]->def_range.text()),
+        blocks[1]->def_range);
     return false;
 }
 
@@ -411,12 +411,11 @@ void BodyDecoder::any(const std::vector<const hcl::Block*>& blocks, const FieldD
     for (auto it = out.mutable_fields()->begin(); it != out.mutable_fields()->end();)
         it = it->second.has_null_value() ? out.mutable_fields()->erase(it) : std::next(it);
     if (depth_of(out) > model::kValueDepthMax)
-        diagnostics_.error(
-            "Values nested too deep",
-            fmt::format("Lists and objects in this block, each block counted as both, may be nested "
-                        "{} levels deep.",
-                        model::kValueDepthMax),
-            blocks[0]->def_range);
+        diagnostics_.error("Values nested too deep",
+                           fmt::format("Lists and objects in this block may be nested at most {} levels "
+                                       "deep; a block counts as a list and an object.",
+                                       model::kValueDepthMax),
+                           blocks[0]->def_range);
 }
 
 void BodyDecoder::body(const hcl::Body& body, Message& message, Labels labels) {

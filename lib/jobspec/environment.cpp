@@ -78,11 +78,10 @@ class LocalEnvironment final : public hcl::FunctionEnvironment {
         const auto name = std::filesystem::path(path).lexically_relative(base_dir_).string();
         const auto beside = std::filesystem::path(join_path(job_dir_, name)).lexically_normal();
         if (error.code() != Code::NotFound || job_dir_.empty() || !path_exists(beside)) return error;
-        return make_error(
-            error.code(),
-            "{}; paths begin in the working directory, not where the job file is: write \"{}\", or run "
-            "this in {}",
-            error.message(), beside.lexically_relative(base_dir_).string(), job_dir_);
+        return make_error(error.code(),
+                          "{}; paths are relative to the working directory, not to the job file: use \"{}\", "
+                          "or run the command in {}",
+                          error.message(), beside.lexically_relative(base_dir_).string(), job_dir_);
     }
 
     // Symbolic links to directories are not followed: they may lead in circles.
@@ -100,7 +99,8 @@ class LocalEnvironment final : public hcl::FunctionEnvironment {
             if (S_ISLNK(info.st_mode) && (::stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode)))
                 continue;
             if (found.size() >= entries_max)
-                return make_error(Code::ResourceExhausted, "{} holds more than {} files", dir, entries_max);
+                return make_error(Code::ResourceExhausted, "{} contains more than {} files", dir,
+                                  entries_max);
             if (S_ISREG(info.st_mode)) found.push_back(prefix + name);
         }
         return {};

@@ -22,9 +22,10 @@ const hcl::Block* find_job(const hcl::BodyContent& content, hcl::Diagnostics& di
         return nullptr;
     }
     if (jobs.size() > 1) {
-        diagnostics.error("Duplicate job block",
-                          fmt::format("A file has one job; the first is at {}.", jobs[0]->def_range.text()),
-                          jobs[1]->def_range);
+        diagnostics.error(
+            "Duplicate job block",
+            fmt::format("A file can define only one job; the first is at {}.", jobs[0]->def_range.text()),
+            jobs[1]->def_range);
         return nullptr;
     }
     return jobs[0];

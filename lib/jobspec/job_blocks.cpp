@@ -181,10 +181,10 @@ Inherited JobDecoder::inherited(const hcl::BodyContent& content, const hcl::Eval
     Inherited out;
     auto vaults = content.blocks_of("vault");
     if (vaults.size() > 1)
-        diagnostics.error("Duplicate vault block",
-                          fmt::format("A second vault block is one too many; the first is at {}.",
-                                      vaults[0]->def_range.text()),
-                          vaults[1]->def_range);
+        diagnostics.error(
+            "Duplicate vault block",
+            fmt::format("Only one vault block is allowed; the first is at {}.", vaults[0]->def_range.text()),
+            vaults[1]->def_range);
     if (!vaults.empty()) decode_block(*vaults[0], context, out.vault.emplace(), diagnostics, options_);
     for (const auto* block : content.blocks_of("secret"))
         decode_block(*block, context, out.secrets.emplace_back(), diagnostics, options_);
@@ -224,7 +224,8 @@ void JobDecoder::task(const hcl::Block& block, const hcl::EvalContext& context, 
         else if (!first)
             diagnostics.error(
                 fmt::format("Duplicate scaling \"{}\" block", name),
-                fmt::format("A task has one for each resource; the first is at {}.", other->second.text()),
+                fmt::format("A task can have one scaling block per resource; the first is at {}.",
+                            other->second.text()),
                 policy.def_range);
     }
     for (auto& policy : *task.mutable_scaling_policies()) policy.set_type("vertical_" + policy.type());
@@ -240,9 +241,10 @@ void JobDecoder::group(const hcl::Block& block, const hcl::EvalContext& context,
     for (const auto& policy : scaling_blocks(*rest, {}, diagnostics)) {
         const std::string& type = group.scaling().type();
         if (!type.empty() && type != "horizontal")
-            diagnostics.error("Invalid group scaling type",
-                              fmt::format("A group's scaling has the type \"horizontal\", not \"{}\".", type),
-                              policy.def_range);
+            diagnostics.error(
+                "Invalid group scaling type",
+                fmt::format("A group's scaling type must be \"horizontal\", found \"{}\".", type),
+                policy.def_range);
     }
     if (group.has_scaling()) group.mutable_scaling()->set_type("horizontal");
     for (auto& task : *group.mutable_tasks()) inherit(shared, task);

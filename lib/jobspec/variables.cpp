@@ -71,7 +71,7 @@ bool Resolver::add(Variable variable) {
     auto found = variables_.find(variable.name);
     if (found != variables_.end()) {
         diagnostics_.error("Duplicate variable",
-                           fmt::format("The variable {} is declared at {} already.",
+                           fmt::format("The variable {} is already declared at {}.",
                                        hcl::quote(variable.name), found->second.range.text()),
                            variable.range);
         return false;
@@ -92,7 +92,7 @@ void Resolver::read_default(const hcl::BodyContent& content, Variable& variable)
     auto converted = hcl::convert(value, variable.type);
     if (!converted) {
         diagnostics_.error("Invalid default value for variable",
-                           fmt::format("This does not fit the variable, whose type is {}: {}.",
+                           fmt::format("The value does not match the variable's type, {}: {}.",
                                        variable.type.friendly_name(), converted.error().message()),
                            found->expression->range());
         return;
@@ -122,12 +122,11 @@ void Resolver::declare(const hcl::Block& block) {
     variable.name = block.labels[0];
     variable.range = block.def_range;
     if (!hcl::is_identifier(variable.name)) {
-        diagnostics_.error(
-            "Invalid variable name",
-            fmt::format(
-                "{} is no name: letters, digits, \"_\" and \"-\" make one, with a letter or \"_\" in front.",
-                hcl::quote(variable.name)),
-            block.label_ranges.empty() ? block.def_range : block.label_ranges[0]);
+        diagnostics_.error("Invalid variable name",
+                           fmt::format("{} is not a valid name: expected a letter or \"_\", followed by "
+                                       "letters, digits, \"_\" or \"-\".",
+                                       hcl::quote(variable.name)),
+                           block.label_ranges.empty() ? block.def_range : block.label_ranges[0]);
         return;
     }
     auto content = block.body->content(schema, diagnostics_);
@@ -155,7 +154,7 @@ void Resolver::undeclared(const std::string& summary, const std::string& name, c
                           bool strict, const hcl::Range& range) {
     std::vector<std::string> known;
     for (const auto& [each, variable] : variables_) known.push_back(each);
-    std::string detail = fmt::format("{} sets {}, and the job file declares no such variable.{}", how,
+    std::string detail = fmt::format("{} sets {}, but the job file declares no such variable.{}", how,
                                      hcl::quote(name), hcl::suggestion(name, known));
     if (strict)
         diagnostics_.error(summary, detail, range);
@@ -173,10 +172,11 @@ void Resolver::give(Variable& variable, const hcl::Value& value, const hcl::Rang
         variable.value_range = range;
         return;
     }
-    diagnostics_.error("Invalid value for variable",
-                       fmt::format("This does not fit {}, whose type is {}: {}.", hcl::quote(variable.name),
-                                   variable.type.friendly_name(), converted.error().message()),
-                       range);
+    diagnostics_.error(
+        "Invalid value for variable",
+        fmt::format("The value does not match {}, whose type is {}: {}.", hcl::quote(variable.name),
+                    variable.type.friendly_name(), converted.error().message()),
+        range);
 }
 
 // Text from outside is taken as it is where a string or number is wanted or nothing is declared, else it is an HCL
@@ -193,7 +193,7 @@ void Resolver::give_text(Variable& variable, const std::string& text, const std:
     if (!expression->variables().empty())
         return diagnostics_.error(
             "Invalid value for variable",
-            fmt::format("The value given for {} is {}, expected {}; text must stand in quotes.",
+            fmt::format("The value given for {} is {}, expected {}; strings must be quoted.",
                         hcl::quote(variable.name), hcl::quote(text), variable.type.friendly_name()),
             expression->range());
     give(variable, expression->evaluate(context_, diagnostics_), expression->range());
@@ -240,7 +240,7 @@ void Resolver::check(const Variable& variable) {
         auto message =
             hcl::evaluate_as(*rule.message, context, hcl::Type::string(), "error_message", diagnostics_);
         diagnostics_.error("Invalid value for variable",
-                           fmt::format("{} The variable's rule at {} says so.",
+                           fmt::format("{} See the validation rule at {}.",
                                        message.has_value() ? message.as_string() : "", rule.range.text()),
                            variable.value_range);
     }
@@ -298,7 +298,7 @@ std::map<std::string, Local> collect_locals(const std::vector<const hcl::Block*>
             if (!fresh)
                 diagnostics.error(
                     "Duplicate value in locals",
-                    fmt::format("local.{} is defined at {} already.", name, found->second.range.text()),
+                    fmt::format("local.{} is already defined at {}.", name, found->second.range.text()),
                     attribute.name_range);
         }
     }
@@ -344,7 +344,7 @@ hcl::Value resolve_locals(const std::vector<const hcl::Block*>& blocks, const hc
     }
     for (const auto& [name, local] : pending) {
         diagnostics.error("Circular locals",
-                          fmt::format("The value of local.{} depends on itself, by way of: {}.", name,
+                          fmt::format("The value of local.{} depends on itself through: {}.", name,
                                       join({local.needs.begin(), local.needs.end()}, ", ")),
                           local.range);
         done[name] = hcl::Value::unknown();
@@ -355,12 +355,11 @@ hcl::Value resolve_locals(const std::vector<const hcl::Block*>& blocks, const hc
 namespace {
 
 void report_one(const std::string& name, const hcl::Range& range, hcl::Diagnostics& diagnostics) {
-    diagnostics.error(
-        fmt::format("Unset variable {}", hcl::quote(name)),
-        fmt::format("Nothing gives it a value. Set it with -var \"{0}=...\", in a -var-file or as "
-                    "NOMAD_VAR_{0}, or declare a default.",
-                    name),
-        range);
+    diagnostics.error(fmt::format("Unset variable {}", hcl::quote(name)),
+                      fmt::format("The variable has no value. Set it with -var \"{0}=...\", in a -var-file "
+                                  "or as NOMAD_VAR_{0}, or declare a default.",
+                                  name),
+                      range);
 }
 
 void report_uses(const hcl::Body& body, std::map<std::string, hcl::Range>& unset, hcl::Diagnostics& diagnostics) {

@@ -57,9 +57,9 @@ TEST(Jwt, AcceptsOnlyValidSignatures) {
         EXPECT_NE(verify_error(keys, token.substr(0, at)), "") << at;
     }
     const auto rotated = *SigningKey::make("two"), same_name = *SigningKey::make("one");
-    EXPECT_NE(verify_error(keys, *sign(rotated, {{"iat", 1}})).find("key \"two\", which is not known"),
+    EXPECT_NE(verify_error(keys, *sign(rotated, {{"iat", 1}})).find("key \"two\", which is unknown"),
               std::string::npos);
-    EXPECT_EQ(verify_error(keys, *sign(same_name, {{"iat", 1}})), "the token's signature is wrong");
+    EXPECT_EQ(verify_error(keys, *sign(same_name, {{"iat", 1}})), "the token's signature is invalid");
     const auto body = token.substr(token.find('.'), token.rfind('.') - token.find('.') + 1);
     for (const char* name : {"none", "HS256", "None", "", "EdDSA"})
         EXPECT_NE(verify_error(keys, url64(fmt::format(R"({{"alg":"{}"}})", name)) + body), "") << name;
@@ -75,7 +75,7 @@ TEST(Jwt, ChecksTimesAudienceAndIssuer) {
     EXPECT_EQ(error_for({{"exp", at(-59)}}), "") << "clocks differ a little";
     EXPECT_EQ(error_for({{"exp", at(-61)}}).find("the token has expired at 2023-11-14T22:12:19Z"), 0u);
     EXPECT_EQ(error_for({{"exp", at(90)}, {"nbf", at(59)}}), "");
-    EXPECT_NE(error_for({{"exp", at(90)}, {"nbf", at(61)}}).find("do the clocks differ?"), std::string::npos);
+    EXPECT_NE(error_for({{"exp", at(90)}, {"nbf", at(61)}}).find("check for clock skew"), std::string::npos);
     EXPECT_NE(error_for({{"exp", "soon"}}), "");
     EXPECT_NE(error_for({{"exp", -1}}), "");
     EXPECT_NE(error_for({{"sub", "x"}}), "") << "no time at all";
@@ -87,7 +87,8 @@ TEST(Jwt, ChecksTimesAudienceAndIssuer) {
     expected.audiences = {"drover", "nomad"};
     EXPECT_EQ(error_for({{"aud", "nomad"}}, expected), "");
     EXPECT_EQ(error_for({{"aud", {"x", "drover"}}}, expected), "");
-    EXPECT_EQ(error_for({{"aud", "x"}}, expected), "the token is for \"x\"; \"drover, nomad\" is expected");
+    EXPECT_EQ(error_for({{"aud", "x"}}, expected),
+              "the token's audience is \"x\", expected \"drover, nomad\"");
     expected = {.issuer = "https://a", .default_lifetime_ns = 0};
     EXPECT_EQ(error_for({{"iss", "https://a"}}, expected), "");
     EXPECT_NE(error_for({{"iss", "https://a/"}}, expected), "");
@@ -148,7 +149,7 @@ TEST(Jwt, ReadsPemAndJwksKeys) {
          {PublicKeys::from_jwks(jwk), PublicKeys::from_pem({openssl({"pkey", "-in", key, "-pubout"})})}) {
         ASSERT_TRUE(edwards) << edwards.error().message();
         EXPECT_EQ(verify_error(*edwards, token), "");
-        EXPECT_EQ(verify_error(*edwards, forged), "the token's signature is wrong");
+        EXPECT_EQ(verify_error(*edwards, forged), "the token's signature is invalid");
         EXPECT_NE(verify_error(*edwards, mislabelled), "");
     }
     EXPECT_NE(verify_error(*pem, token), "");

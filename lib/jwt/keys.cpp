@@ -155,7 +155,7 @@ Result<SigningKey> SigningKey::read(std::string_view secret) {
 }
 
 Result<SigningKey> SigningKey::from_pem(std::string_view text) {
-    if (text.size() > kJwksBytesMax) return bad_key("a PEM text has more than {} bytes", kJwksBytesMax);
+    if (text.size() > kJwksBytesMax) return bad_key("the PEM data has more than {} bytes", kJwksBytesMax);
     const auto in = pem_reader(text);
     const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(
         in ? PEM_read_bio_PrivateKey(in.get(), nullptr, no_password, nullptr) : nullptr, EVP_PKEY_free);
@@ -212,7 +212,7 @@ Status PublicKeys::add(KeyHandle handle) {
     const auto kind = cjose_jwk_get_kty(handle.get(), nullptr);
     const auto bits = cjose_jwk_get_keysize(handle.get(), nullptr);
     if (kind == CJOSE_JWK_KTY_RSA && (bits < kRsaBits || bits > kRsaBitsMax))
-        return bad_key("an RSA key has {} bits; {} to {} are expected", bits, kRsaBits, kRsaBitsMax);
+        return bad_key("an RSA key has {} bits, expected {} to {}", bits, kRsaBits, kRsaBitsMax);
     if (kind == CJOSE_JWK_KTY_EC) {
         const auto curve = cjose_jwk_EC_get_curve(handle.get(), nullptr);
         key.curve = curve == CJOSE_JWK_EC_P_256 ? "P-256" : curve == CJOSE_JWK_EC_P_384 ? "P-384" : "P-521";
@@ -224,7 +224,7 @@ Status PublicKeys::add(KeyHandle handle) {
 
 Status PublicKeys::add(Key key) {
     if (keys_.size() >= kKeysMax) return bad_key("there are more than {} keys", kKeysMax);
-    if (key.id.size() > kIdBytesMax) return bad_key("a key's id has more than {} bytes", kIdBytesMax);
+    if (key.id.size() > kIdBytesMax) return bad_key("a key ID has more than {} bytes", kIdBytesMax);
     keys_.push_back(std::move(key));
     return {};
 }
@@ -267,7 +267,7 @@ Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
 Result<PublicKeys> PublicKeys::from_pem(const std::vector<std::string>& texts) {
     PublicKeys out;
     for (const auto& text : texts) {
-        if (text.size() > kJwksBytesMax) return bad_key("a PEM text has more than {} bytes", kJwksBytesMax);
+        if (text.size() > kJwksBytesMax) return bad_key("the PEM data has more than {} bytes", kJwksBytesMax);
         const auto in = pem_reader(text);
         char *name = nullptr, *header = nullptr;
         unsigned char* bytes = nullptr;
@@ -300,10 +300,9 @@ Result<PublicKeys> PublicKeys::from_pem(const std::vector<std::string>& texts) {
         }
         ERR_clear_error();
         if (out.keys_.size() == before)
-            return bad_key(
-                "no public key or certificate: a text in PEM is expected (-----BEGIN PUBLIC KEY-----)");
+            return bad_key("no public key or certificate: expected PEM data (-----BEGIN PUBLIC KEY-----)");
     }
-    if (out.keys_.empty()) return bad_key("there is no key");
+    if (out.keys_.empty()) return bad_key("no key was given");
     return out;
 }
 

@@ -105,10 +105,10 @@ Status check_times(const Claims& claims, const Expected& expected, int64_t now) 
         expires = from + expected.default_lifetime_ns;
     }
     if (expires && *expires + expected.leeway_ns <= now)
-        return refused("the token has expired at {}; it is {}", format_rfc3339(*expires),
+        return refused("the token has expired at {}; the current time is {}", format_rfc3339(*expires),
                        format_rfc3339(now));
     if (expected.check_not_before && from - expected.leeway_ns > now)
-        return refused("the token is not valid before {}; it is {}: do the clocks differ?",
+        return refused("the token is not valid before {}; the current time is {}: check for clock skew",
                        format_rfc3339(from), format_rfc3339(now));
     return {};
 }
@@ -116,7 +116,7 @@ Status check_times(const Claims& claims, const Expected& expected, int64_t now) 
 Status check_names(const Claims& claims, const Expected& expected) {
     const auto issuer = claims.find("iss");
     if (!expected.issuer.empty() && (issuer == claims.end() || *issuer != expected.issuer))
-        return refused("the token's issuer is \"{}\"; \"{}\" is expected",
+        return refused("the token's issuer is \"{}\", expected \"{}\"",
                        issuer != claims.end() && issuer->is_string() ? shown(issuer->get<std::string>()) : "",
                        expected.issuer);
     if (expected.audiences.empty()) return {};
@@ -127,7 +127,7 @@ Status check_names(const Claims& claims, const Expected& expected) {
     for (const auto& one : named)
         if (std::find(expected.audiences.begin(), expected.audiences.end(), one) != expected.audiences.end())
             return {};
-    return refused("the token is for \"{}\"; \"{}\" is expected", shown(join(named, ", ")),
+    return refused("the token's audience is \"{}\", expected \"{}\"", shown(join(named, ", ")),
                    join(expected.audiences, ", "));
 }
 
@@ -151,7 +151,7 @@ Result<std::string> sign(const SigningKey& key, const Claims& claims, Headers he
     const char* out = nullptr;  // owned by jws
     if (!jws || !cjose_jws_export(jws.get(), &out, &error)) {
         ERR_clear_error();
-        return make_error(Code::Internal, "a token cannot be signed: {}", error.message);
+        return make_error(Code::Internal, "cannot sign the token: {}", error.message);
     }
     return std::string(out);
 }
@@ -172,9 +172,8 @@ Result<Claims> verify(const PublicKeys& keys, std::string_view token, const Expe
     const auto& wanted = expected.algorithms;
     if (algorithm == std::end(kAlgorithms) ||
         (!wanted.empty() && std::find(wanted.begin(), wanted.end(), name) == wanted.end()))
-        return refused("the token is signed by \"{}\", which is not accepted", shown(name));
-    if (parts->header.contains("crit"))
-        return refused("the token has extensions (\"crit\") that are not known here");
+        return refused("the token is signed with algorithm \"{}\", which is not accepted", shown(name));
+    if (parts->header.contains("crit")) return refused("the token has unsupported extensions (\"crit\")");
     const auto id = text_at(parts->header, "kid");
     size_t tried = 0;
     bool good = false;
@@ -184,8 +183,8 @@ Result<Claims> verify(const PublicKeys& keys, std::string_view token, const Expe
         if ((good = is_signed_by(key, token, *parts))) break;
     }
     if (tried == 0)
-        return refused("the token is signed by key \"{}\", which is not known (any more)", shown(id));
-    if (!good) return refused("the token's signature is wrong");
+        return refused("the token is signed by key \"{}\", which is unknown or has been removed", shown(id));
+    if (!good) return refused("the token's signature is invalid");
     DROVER_TRY(auto claims, read_claims(parts->payload));
     DROVER_CHECK(check_times(claims, expected, now));
     DROVER_CHECK(check_names(claims, expected));

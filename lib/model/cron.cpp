@@ -63,7 +63,8 @@ Result<Cron> Cron::parse(std::string_view text) {
             DROVER_CHECK(out.read(static_cast<Field>(field), part));
     if (out.values_[Weekday][7]) out.values_[Weekday].set(0);
     if (!out.first_from(absl::CivilSecond(known()[Year].min)))
-        return make_error(Code::InvalidArgument, "no year has such a day, so that it would never run");
+        return make_error(Code::InvalidArgument,
+                          "the date does not exist in any year, so the job would never run");
     return out;
 }
 
@@ -98,7 +99,7 @@ Status Cron::read(Field field, std::string_view part) {
         if (field == Weekday && last == 0 && first > 0) last = 7;
         if (last < first)
             return make_error(Code::InvalidArgument,
-                              "\"{}\" ends before it begins: write two ranges with a comma", part);
+                              "\"{}\" ends before it begins: use two ranges, separated by a comma", part);
     }
     for (int64_t value = first; value <= last; value += step)
         values_[field].set(static_cast<size_t>(value - known.min));

@@ -26,20 +26,19 @@ Status check_csi_id(std::string_view what, const std::string& id) {
         return make_error(Code::InvalidArgument, "{} has {} bytes, at most {} are allowed", what, id.size(),
                           kCsiIdBytesMax);
     if (id[0] == '.' || std::ranges::any_of(id, [](unsigned char c) { return c == '/' || c < ' '; }))
-        return make_error(Code::InvalidArgument,
-                          "{} is {:?}: it may not begin with a dot, nor have a slash or a control character",
-                          what, id);
+        return make_error(
+            Code::InvalidArgument,
+            "{} is {:?}: it must not begin with a dot, or contain a slash or a control character", what, id);
     return {};
 }
 
 Status check_csi_mode(const std::string& access_mode, const std::string& attachment_mode) {
     if (std::ranges::count(kCsiAccessModes, access_mode) == 0)
-        return make_error(Code::InvalidArgument, "access_mode is {:?}: one of {} is expected", access_mode,
+        return make_error(Code::InvalidArgument, "access_mode is {:?}, expected one of {}", access_mode,
                           join(kCsiAccessModes, ", "));
     if (attachment_mode != "file-system" && attachment_mode != "block-device")
         return make_error(Code::InvalidArgument,
-                          "attachment_mode is {:?}: file-system or block-device is expected",
-                          attachment_mode);
+                          "attachment_mode is {:?}, expected file-system or block-device", attachment_mode);
     return {};
 }
 
@@ -52,12 +51,12 @@ Status validate_csi_volume(const CSIVolume& volume) {
                           kCsiVolumeBytesMax);
     if (volume.requested_capabilities().empty())
         return make_error(Code::InvalidArgument,
-                          "a capability block is missing: it says how jobs may use the volume");
+                          "a capability block is missing: add one to specify how jobs may use the volume");
     for (const auto& mode : volume.requested_capabilities())
         DROVER_CHECK(check_csi_mode(mode.access_mode(), mode.attachment_mode()).context("capability"));
     if (!volume.snapshot_id().empty() && !volume.clone_id().empty())
         return make_error(Code::InvalidArgument,
-                          "snapshot_id and clone_id are both given: a volume has one source");
+                          "snapshot_id and clone_id are both set: a volume can have only one source");
     const int64_t least = volume.requested_capacity_min(), most = volume.requested_capacity_max();
     if (least < 0 || most < 0 || (most > 0 && least > most))
         return make_error(Code::InvalidArgument,
@@ -117,7 +116,7 @@ std::string csi_claim_blocked_reason(const CSIVolume& volume, const CSIClaim& cl
         return fmt::format("it has no capability {} with {}", mode, claim.mode().attachment_mode());
     for (const auto& other : volume.claims())
         if (csi_claims_conflict(claim, other))
-            return fmt::format("allocation {} of job {:?} has it as {}", short_id(other.alloc_id()),
+            return fmt::format("allocation {} of job {:?} has claimed it as {}", short_id(other.alloc_id()),
                                other.job_id(), other.mode().access_mode());
     // While the volume is being detached from a node, block new claims from that node and all claims that
     // need exclusive access. A lost node may still write to the volume until the detach completes.

@@ -44,7 +44,7 @@ std::vector<DeviceUse> device_uses(const Node& node, const std::vector<Allocatio
                         out.emplace_back().set_group(full_name(given));
                         out.back().mutable_device()->set_id(id);
                         out.back().mutable_device()->set_health_description(
-                            "the node does not have it any more");
+                            "the node no longer has this device");
                     }
                     auto& holder = *out[place->second].add_holders();
                     holder.set_alloc_id(alloc.id());

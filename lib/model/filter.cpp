@@ -73,7 +73,7 @@ class Parser {
                     if (c == '"' && text_[i] == '\\' && i + 1 < text_.size()) ++i;
                     value.push_back(text_[i]);
                 }
-                if (i++ >= text_.size()) return bad("a text without its end", start);
+                if (i++ >= text_.size()) return bad("an unterminated string", start);
                 tokens_.push_back({Token::Text, std::move(value), start});
             } else if (text_.substr(i, 2) == "==" || text_.substr(i, 2) == "!=") {
                 tokens_.push_back({Token::Symbol, std::string(text_.substr(i, 2)), start});
@@ -190,7 +190,8 @@ class Parser {
             auto pattern = regex_budget_.compile(term.value);
             if (!pattern && pattern.error().code() == Code::ResourceExhausted)
                 return bad(pattern.error().message(), selected.at);
-            if (!pattern) return bad(fmt::format("\"{}\" is no regular expression", term.value), now().at);
+            if (!pattern)
+                return bad(fmt::format("\"{}\" is not a valid regular expression", term.value), now().at);
             term.pattern = std::move(*pattern);
         }
         return finished(std::move(term), selected);
@@ -230,7 +231,7 @@ class Parser {
             return make_error(Code::InvalidArgument, "\"{}\" is {}", join(selected.names, "."), what);
         };
         if (field.end() == End::Object)
-            return refuse("an object: one of its fields is expected, or \"is empty\"");
+            return refuse("an object: expected one of its fields, or \"is empty\"");
         if (term.pattern) return {};
         if (field.end() == End::Bool) {
             const auto value = to_lower(term.value);

@@ -29,7 +29,7 @@ class IsolationCheck {
         const std::string mode = group.networks().empty() ? "" : group.networks(0).mode();
         if (mode.empty())
             refuse("the host's network (no network.mode)",
-                   "submit the job again, which gives it a network of its own");
+                   "submit the job again to give it its own network namespace");
         else if (mode != "bridge" && mode != "none")
             refuse(fmt::format("network.mode = {:?}", mode), R"(use "bridge" or "none")");
         for (const auto& service : group.services()) check_service(service);
@@ -40,7 +40,8 @@ class IsolationCheck {
         if (driver == "raw_exec") refuse(R"(driver = "raw_exec")", "use exec, or an image");
         if (driver == "exec" || driver == "java") check_host_user(task.user());
         if (driver == "qemu" && !task.user().empty())
-            refuse(fmt::format("user = {:?}", task.user()), "remove it; the emulator gets a user of its own");
+            refuse(fmt::format("user = {:?}", task.user()),
+                   "remove it; the emulator runs as a dedicated user");
         if (task.has_csi_plugin_config()) refuse("csi_plugin", "let an operator run the plugin");
         if (task.resources().memory_max_mb() < 0) refuse("resources.memory_max = -1", "set a limit");
         for (const auto& mount : task.volume_mounts()) {

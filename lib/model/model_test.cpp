@@ -263,18 +263,18 @@ TEST(Validate, SaysWhatWasFoundAndWhatIsAllowed) {
     ASSERT_FALSE(status);
     auto text = status.error().message();
     while (text.ends_with('\n')) text.pop_back();
-    EXPECT_EQ(
-        text,
-        "3 errors occurred:\n\t* the job's ID \"my job\" has a space: write \"-\" or \"_\" instead\n"
-        "\t* job type \"sevice\" is unknown: write service, batch, system or sysbatch\n"
-        "\t* Task group g validation failed: 5 errors occurred:\n\t* count is -1: 0 or more are allowed\n"
-        "\t* restart mode \"sometimes\" is unknown: write fail or delay\n"
-        "\t* restart mode \"sometimes\" with 0 attempts never restarts a task: write mode \"fail\", or more "
-        "attempts\n"
-        "\t* restart interval 1s is too short: 5s or more are allowed\n"
-        "\t* Task t validation failed: 2 errors occurred:\n"
-        "\t* Missing task driver\n\t* 1 error occurred:\n\t* 1 error occurred:\n"
-        "\t* memory is 5 MB: 10 or more are needed");
+    EXPECT_EQ(text,
+              "3 errors occurred:\n\t* the job's ID \"my job\" contains a space: use \"-\" or \"_\" instead\n"
+              "\t* job type \"sevice\" is unknown: expected service, batch, system or sysbatch\n"
+              "\t* Task group g validation failed: 5 errors occurred:\n\t* count is -1, expected 0 or more\n"
+              "\t* restart mode \"sometimes\" is unknown: expected fail or delay\n"
+              "\t* restart mode \"sometimes\" with 0 attempts never restarts a task: set mode = \"fail\", or "
+              "increase "
+              "attempts\n"
+              "\t* restart interval 1s is too short: expected at least 5s\n"
+              "\t* Task t validation failed: 2 errors occurred:\n"
+              "\t* Missing task driver\n\t* 1 error occurred:\n\t* 1 error occurred:\n"
+              "\t* memory is 5 MB, expected at least 10");
 }
 
 TEST(Validate, TellsWhatConstraintsMayName) {
@@ -293,7 +293,7 @@ TEST(Validate, TellsWhatConstraintsMayName) {
     EXPECT_EQ(finding("x", "=", "${attr.kernel.name}"), "");
     EXPECT_EQ(finding("${device.attr.memory}", ">", "2 GiB", Level::Device), "");
     EXPECT_EQ(finding("${attrib.kernel.name}", "=", "linux").substr(0, 48),
-              "\"${attrib.kernel.name}\" is unknown: write ${attr");
+              "\"${attrib.kernel.name}\" is unknown: expected ${attr");
     for (const char* bad :
          {"${attr.}", "${node.unique}", "${kernel.name}", "${attr.kernel.name", "${device.model}"})
         EXPECT_NE(finding(bad, "is_set", ""), "") << bad;
@@ -329,7 +329,7 @@ TEST(Validate, TaskNamesMustFitTheNamesOfTheirLogs) {
     task.set_name(std::string(200, 'n'));
     const auto refused = validate(job);
     ASSERT_FALSE(refused);
-    EXPECT_NE(refused.error().message().find("has 200 bytes: 193 at most"), std::string::npos);
+    EXPECT_NE(refused.error().message().find("has 200 bytes, expected at most 193"), std::string::npos);
 }
 
 TEST(Canonicalize, AnUpdateBlockOfZeroesIsNone) {

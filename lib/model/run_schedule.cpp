@@ -12,7 +12,7 @@ namespace drover::model {
 Result<RunSchedule> RunSchedule::of(const Task& task) {
     if (task.lifecycle().hook() == "poststop")
         return make_error(Code::InvalidArgument,
-                          "a poststop task cannot have one, as the end of its allocation would wait for it");
+                          "not allowed in a poststop task, because it would delay the end of the allocation");
     const auto& cron = task.schedule().cron();
     if (cron.start().empty() || cron.end().empty())
         return make_error(

@@ -69,7 +69,7 @@ TEST(RunSchedule, ReportsInvalidSchedules) {
     EXPECT_TRUE(span_at(scheduled_task("0 9 * * *", "0 17", "../etc")).starts_with("unknown time zone"));
     auto last = scheduled_task("0 9 * * *", "0 17");
     last.mutable_lifecycle()->set_hook("poststop");
-    EXPECT_TRUE(span_at(last).starts_with("a poststop task cannot have one"));
+    EXPECT_TRUE(span_at(last).starts_with("not allowed in a poststop task"));
 }
 
 }  // namespace

@@ -11,8 +11,7 @@ Status choose_instances(const std::string& choose, std::vector<const ServiceRegi
     const auto bar = choose.find('|');
     const auto count = parse_uint(std::string_view(choose).substr(0, bar));
     if (!count || bar == std::string::npos || bar + 1 == choose.size())
-        return make_error(Code::InvalidArgument, "choose \"{}\": a number, \"|\" and a key are expected",
-                          choose);
+        return make_error(Code::InvalidArgument, "choose \"{}\": expected a number, \"|\" and a key", choose);
     const auto key = std::string_view(choose).substr(bar + 1);
     std::vector<std::pair<uint64_t, const ServiceRegistration*>> by_rank;
     for (const auto* instance : instances) {

@@ -20,9 +20,7 @@ Result<absl::TimeZone> find_time_zone(const std::string& name) {
         return zone;
     return make_error(
         Code::InvalidArgument,
-        "unknown time zone \"{}\": a name such as Europe/Berlin is expected, of those that Debian's "
-        "package tzdata has",
-        name);
+        "unknown time zone \"{}\": expected a name such as Europe/Berlin from the tzdata package", name);
 }
 
 std::string format_in_zone(int64_t at, const absl::TimeZone& zone) {

@@ -42,12 +42,12 @@ void check_multiregion(const Job& job, Findings& findings) {
     const auto& strategy = job.multiregion().strategy();
     if (strategy.max_parallel() < 0) findings.add("multiregion max_parallel is negative");
     if (const auto& rule = strategy.on_failure(); !rule.empty() && rule != "fail_all" && rule != "fail_local")
-        findings.add(
-            "multiregion on_failure \"{}\" is unknown: write fail_all or fail_local, or leave it out", rule);
+        findings.add("multiregion on_failure \"{}\" is unknown: expected fail_all, fail_local or no value",
+                     rule);
     std::set<std::string> seen;
     for (const auto& region : job.multiregion().regions()) {
         if (region.name().empty() || !seen.insert(region.name()).second)
-            findings.add("multiregion has the region \"{}\" twice, or one without a name", region.name());
+            findings.add("multiregion region \"{}\" is listed twice or has no name", region.name());
         if (region.count() < 0) findings.add("multiregion region \"{}\" has a negative count", region.name());
     }
 }
@@ -61,13 +61,13 @@ void check_names(const Job& job, Findings& findings) {
     if (job.id().empty())
         findings.add("Missing job ID");
     else if (job.id().find(' ') != std::string::npos)
-        findings.add("the job's ID \"{}\" has a space: write \"-\" or \"_\" instead", job.id());
+        findings.add("the job's ID \"{}\" contains a space: use \"-\" or \"_\" instead", job.id());
     else if (has_null(job.id()))
-        findings.add("the job's ID has a null character");
+        findings.add("the job's ID contains a null character");
     if (job.name().empty())
         findings.add("Missing job name");
     else if (has_null(job.name()))
-        findings.add("the job's name has a null character");
+        findings.add("the job's name contains a null character");
     if (job.namespace_().empty()) findings.add("the job has no namespace");
     bool known = false;
     for (auto type : {kJobTypeService, kJobTypeBatch, kJobTypeSystem, kJobTypeSysBatch})
@@ -75,17 +75,17 @@ void check_names(const Job& job, Findings& findings) {
     if (job.type().empty())
         findings.add("Missing job type");
     else if (!known)
-        findings.add("job type \"{}\" is unknown: write service, batch, system or sysbatch", job.type());
+        findings.add("job type \"{}\" is unknown: expected service, batch, system or sysbatch", job.type());
 }
 
 void check_placement(const Job& job, const ValidateOptions& options, Findings& findings) {
     if (job.priority() < kJobPriorityMin || job.priority() > options.priority_max)
-        findings.add("priority {} is out of range: {} to {} are allowed", job.priority(), kJobPriorityMin,
+        findings.add("priority {} is out of range: expected {} to {}", job.priority(), kJobPriorityMin,
                      options.priority_max);
     if (job.datacenters().empty()) findings.add("the job has no datacenters");
     for (const auto& datacenter : job.datacenters())
         if (datacenter.empty())
-            findings.add("a datacenter has an empty name: remove it, or write \"*\" for any");
+            findings.add("a datacenter has an empty name: remove it, or use \"*\" for all datacenters");
     for (char c : job.node_pool())
         if (!(std::isalnum(static_cast<unsigned char>(c)) || c == '-' || c == '_')) {
             findings.add("Job node pool \"{}\" must consist of letters, digits, '-' and '_'",
@@ -98,10 +98,9 @@ void check_placement(const Job& job, const ValidateOptions& options, Findings& f
     if (job.type() == kJobTypeSystem) {
         if (!job.affinities().empty())
             findings.add(
-                "a system job runs on every node that suits: remove the affinity block, or write a "
-                "constraint");
+                "a system job runs on every feasible node: remove the affinity block, or use a constraint");
         if (!job.spreads().empty())
-            findings.add("a system job runs on every node that suits: remove the spread block");
+            findings.add("a system job runs on every feasible node: remove the spread block");
         return;
     }
     for (int i = 0; i < job.affinities_size(); i++)
@@ -121,19 +120,17 @@ void check_groups(const Job& job, const ValidateOptions& options, Findings& find
         if (group.name().empty())
             findings.add("group {} has no name", i + 1);
         else if (auto [before, fresh] = seen.emplace(group.name(), i); !fresh)
-            findings.add("group {} is called \"{}\", as group {} is: each needs a name of its own", i + 1,
+            findings.add("group {} has the same name (\"{}\") as group {}: names must be unique", i + 1,
                          group.name(), before->second + 1);
         if (group.has_shutdown_delay() && group.shutdown_delay() < 0)
             findings.add("shutdown_delay is negative");
         if (job.type() == kJobTypeSystem && group.count() > 1)
             findings.add(
-                "group \"{}\" has count {}: a system job runs once on each node, so that only 0 and 1 are "
-                "allowed",
+                "group \"{}\" has count {}: a system job runs once on each node, so count must be 0 or 1",
                 group.name(), group.count());
         total += std::clamp<int64_t>(group.count(), 0, count_max + 1);
     }
-    if (total > count_max)
-        findings.add("the groups' counts add up to more than {}, the most that is allowed", count_max);
+    if (total > count_max) findings.add("the groups' counts add up to more than the limit of {}", count_max);
     for (const auto& group : job.task_groups())
         findings.nest(fmt::format("Task group {} validation failed", group.name()), check_group(job, group));
 }
@@ -141,14 +138,14 @@ void check_groups(const Job& job, const ValidateOptions& options, Findings& find
 void check_periodic(const Job& job, Findings& findings) {
     if (!is_periodic_active(job)) return;
     if (!runs_to_completion(job.type()))
-        findings.add("a job of type \"{}\" cannot be periodic: write type \"{}\" or \"{}\"", job.type(),
+        findings.add("a job of type \"{}\" cannot be periodic: expected type \"{}\" or \"{}\"", job.type(),
                      kJobTypeBatch, kJobTypeSysBatch);
     const auto& periodic = job.periodic();
     bool several = !periodic.specs().empty();
     if (several && !periodic.spec().empty())
-        findings.add("cron and crons are both set: write all expressions into crons");
+        findings.add("cron and crons are both set: move all expressions to crons");
     if (!several && periodic.spec().empty())
-        findings.add("the periodic block has no expression: write one into crons");
+        findings.add("the periodic block has no expression: add one to crons");
     if (periodic.spec_type() != "cron" && periodic.spec_type() != "_internal_test")
         findings.add("periodic type \"{}\" is unknown: only \"cron\" is allowed", periodic.spec_type());
     std::vector<std::string> specs(periodic.specs().begin(), periodic.specs().end());
@@ -161,18 +158,20 @@ void check_periodic(const Job& job, Findings& findings) {
 void check_parameterized(const Job& job, Findings& findings) {
     if (!job.has_parameterized_job()) return;
     if (!runs_to_completion(job.type()))
-        findings.add("a job of type \"{}\" cannot be parameterized: write type \"{}\" or \"{}\"", job.type(),
-                     kJobTypeBatch, kJobTypeSysBatch);
+        findings.add("a job of type \"{}\" cannot be parameterized: expected type \"{}\" or \"{}\"",
+                     job.type(), kJobTypeBatch, kJobTypeSysBatch);
     const auto& config = job.parameterized_job();
     if (config.payload() != "optional" && config.payload() != "required" && config.payload() != "forbidden")
-        findings.add("payload \"{}\" is unknown: write optional, required or forbidden", config.payload());
+        findings.add("payload \"{}\" is unknown: expected optional, required or forbidden", config.payload());
     std::set<std::string> required(config.meta_required().begin(), config.meta_required().end());
     std::string both;
     for (const auto& key : config.meta_optional())
         if (required.contains(key)) both += (both.empty() ? "" : ", ") + key;
     if (!both.empty())
-        findings.add("meta keys are required and optional at once: {}; write each into one of the lists",
-                     both);
+        findings.add(
+            "meta keys are both required and optional: {}; list each key in only one of meta_required and "
+            "meta_optional",
+            both);
 }
 
 void check_run_settings(const Job& job, Findings& findings) {
@@ -212,12 +211,11 @@ void check_extras(const Job& job, Findings& findings) {
     check_multiregion(job, findings);
     findings.append(check_gangs(job));
     if (job.periodic().keep_runs() < 0 || job.periodic().keep_runs() > kKeptRunsMax)
-        findings.add("periodic keep_runs is {}: 0 to {} is expected", job.periodic().keep_runs(),
-                     kKeptRunsMax);
+        findings.add("periodic keep_runs is {}, expected 0 to {}", job.periodic().keep_runs(), kKeptRunsMax);
     constexpr size_t kDescriptionMax = 1000;
     if (job.ui().description().size() > kDescriptionMax)
-        findings.add("the description in the ui block may have {} bytes at most; it has {}", kDescriptionMax,
-                     job.ui().description().size());
+        findings.add("the description in the ui block is too long: expected at most {} bytes, found {}",
+                     kDescriptionMax, job.ui().description().size());
 }
 
 }  // namespace
@@ -239,11 +237,10 @@ Status check_size(const Job& job) {
     int tasks = 0;
     for (const auto& group : job.task_groups()) tasks += group.tasks_size();
     if (job.task_groups_size() <= kGroupsMax && tasks <= kTasksMax) return check_expression_budget(job);
-    return make_error(
-        Code::InvalidArgument,
-        "the job has {} task groups and {} tasks, at most {} and {} are allowed: write groups that are "
-        "alike as one with a count, or make several jobs of it",
-        job.task_groups_size(), tasks, kGroupsMax, kTasksMax);
+    return make_error(Code::InvalidArgument,
+                      "the job has {} task groups and {} tasks, at most {} and {} are allowed: merge "
+                      "identical groups into one with a count, or split the job",
+                      job.task_groups_size(), tasks, kGroupsMax, kTasksMax);
 }
 
 Status validate(const Job& job, const ValidateOptions& options) {
@@ -279,10 +276,11 @@ void warn_group(const Job& job, const TaskGroup& group, std::vector<std::string>
     if (!group.tasks().empty() && std::ranges::all_of(group.tasks(), &Task::has_lifecycle))
         add("group \"{}\" has no main task, because every task has a lifecycle block", group.name());
     if (has_services(group) && !has_shutdown_delay(group))
-        add("group \"{}\" has services and no shutdown_delay: they may still be called while its tasks stop",
+        add("group \"{}\" has services and no shutdown_delay: they may still receive requests while its "
+            "tasks stop",
             group.name());
     if (group.has_update() && group.count() > 0 && group.update().max_parallel() > group.count())
-        add("group \"{}\": max_parallel ({}) is more than count ({}), so that an update may replace all "
+        add("group \"{}\": max_parallel ({}) is more than count ({}), so an update may replace all "
             "allocations at once",
             group.name(), group.update().max_parallel(), group.count());
     if (!runs_on_every_node(job.type()) && group.update().canary() > 0 &&
@@ -316,13 +314,14 @@ void warn_group(const Job& job, const TaskGroup& group, std::vector<std::string>
             if (network.has_mbits() && network.mbits() > 0)
                 add("mbits has no effect: remove it from the network block");
         if (!task.resources().networks().empty())
-            add("a network block in a task's resources is outdated: write it into the group");
+            add("a network block in a task's resources is deprecated: move it to the group");
         for (const auto& tmpl : task.templates())
             if (tmpl.has_vault_grace() && tmpl.vault_grace() != 0)
                 add("vault_grace has no effect: remove it from the template block");
         for (const auto& identity : task.identities())
             if (identity.audience().empty() && !one_of(identity.name(), {"", "default"}))
-                add("Task \"{}\": identity \"{}\" has no audience (aud), so its token is good for any service",
+                add("Task \"{}\": identity \"{}\" has no audience (aud), so its token is valid for any "
+                    "service",
                     task.name(), identity.name());
         if (task.log_config().has_enabled())
             add("Task \"{}\": logs.enabled has no effect, use logs.disabled", task.name());
@@ -347,9 +346,10 @@ std::vector<std::string> job_warnings(const Job& submitted) {
     }
     if (promoting > 0 && promoting < job.task_groups_size())
         out.push_back(
-            "auto_promote is set for some of the groups: nothing is promoted by itself unless all have it");
+            "auto_promote is set for only some groups: a deployment is promoted automatically only if all "
+            "groups set it");
     if (job.has_periodic() && !job.periodic().spec().empty())
-        out.push_back("cron is outdated: write crons = [\"...\"]");
+        out.push_back("cron is deprecated: use crons = [\"...\"]");
     return out;
 }
 

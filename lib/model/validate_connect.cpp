@@ -36,7 +36,7 @@ class MeshCheck {
         if (!service.has_connect()) return std::move(found_);
         if (service.provider() == "nomad") found_.add("connect needs provider \"consul\"");
         if (int{connect.native()} + int{connect.has_sidecar_service()} + int{connect.has_gateway()} != 1)
-            found_.add("connect needs one of native, sidecar_service and gateway, but not several");
+            found_.add("connect needs exactly one of native, sidecar_service and gateway");
         else if (connect.native())
             check_native(service);
         else if (connect.has_gateway())
@@ -45,7 +45,7 @@ class MeshCheck {
             check_sidecar(service);
         if (!kinds_.insert(connect_kind(service)).second)
             found_.add(
-                "another service of this name has such a connect block: one of them needs another name");
+                "another service has the same name and the same kind of connect block: rename one of them");
         return std::move(found_);
     }
 
@@ -88,7 +88,7 @@ class MeshCheck {
         const auto& name = upstream.destination_name();
         if (name.empty()) found_.add("an upstream has no destination_name");
         if (!one_of(upstream.mesh_gateway().mode(), {"", "local", "remote", "none"}))
-            found_.add("upstream \"{}\": mesh_gateway.mode \"{}\" is unknown: write local, remote or none",
+            found_.add("upstream \"{}\": mesh_gateway.mode \"{}\" is unknown: expected local, remote or none",
                        name, upstream.mesh_gateway().mode());
         if (!upstream.local_bind_socket_path().empty()) return;
         if (!is_port_number(upstream.local_bind_port()))
@@ -102,9 +102,10 @@ class MeshCheck {
     }
 
     void check_transparent(const ConsulTransparentProxy& proxy, const Service& service) {
-        if (transparent_service_of(group_) != &service) found_.add("a group may have one transparent_proxy");
+        if (transparent_service_of(group_) != &service)
+            found_.add("a group can have only one transparent_proxy");
         if (!proxy.no_dns() && group_.networks(0).has_dns())
-            found_.add("transparent_proxy sets the name server: remove network.dns, or write no_dns = true");
+            found_.add("transparent_proxy sets the name server: remove network.dns, or set no_dns = true");
         const auto check_user = [&](const char* what, const std::string& uid) {
             if (parse_uint(uid).value_or(UINT32_MAX) >= UINT32_MAX)
                 found_.add("transparent_proxy.{}: expected a numeric UID, found \"{}\"", what, uid);
@@ -122,18 +123,19 @@ class MeshCheck {
         for (const auto& range : proxy.exclude_outbound_cidrs())
             if (!is_cidr_v4(range))
                 found_.add(
-                    "transparent_proxy.exclude_outbound_cidrs: expected one like 10.0.0.0/8, found \"{}\"",
+                    "transparent_proxy.exclude_outbound_cidrs: expected a CIDR block like 10.0.0.0/8, found "
+                    "\"{}\"",
                     range);
     }
 
     void check_gateway(const Service& service) {
         const auto& gateway = service.connect().gateway();
         if (int{gateway.has_ingress()} + int{gateway.has_terminating()} + int{gateway.has_mesh()} != 1)
-            found_.add("gateway needs one of ingress, terminating and mesh, but not several");
+            found_.add("gateway needs exactly one of ingress, terminating and mesh");
         if (group_.networks().empty() || mode_ == "none")
             found_.add("gateway needs a network block with mode \"bridge\", \"host\" or \"cni/<name>\"");
         if (!one_of(gateway.proxy().envoy_dns_discovery_type(), {"", "STRICT_DNS", "LOGICAL_DNS"}))
-            found_.add("envoy_dns_discovery_type \"{}\" is unknown: write STRICT_DNS or LOGICAL_DNS",
+            found_.add("envoy_dns_discovery_type \"{}\" is unknown: expected STRICT_DNS or LOGICAL_DNS",
                        gateway.proxy().envoy_dns_discovery_type());
         if (gateway.has_mesh()) check_label("a mesh gateway's port", service.port_label());
         if (gateway.has_ingress() && gateway.ingress().listeners().empty())
@@ -142,10 +144,11 @@ class MeshCheck {
         if (gateway.has_terminating() && gateway.terminating().services().empty())
             found_.add("terminating has no service");
         for (const auto& backend : gateway.terminating().services()) {
-            if (backend.name().empty()) found_.add("a service of terminating has no name");
+            if (backend.name().empty()) found_.add("a service in the terminating block has no name");
             if (backend.cert_file().empty() != backend.key_file().empty())
-                found_.add("service \"{}\" of terminating needs both cert_file and key_file, or none",
-                           backend.name());
+                found_.add(
+                    "service \"{}\" in the terminating block needs both cert_file and key_file, or neither",
+                    backend.name());
         }
     }
 
@@ -153,7 +156,7 @@ class MeshCheck {
         if (!is_port_number(listener.port()))
             found_.add("a listener's port is {}, expected 1 to 65535", listener.port());
         if (!one_of(listener.protocol(), {"", "tcp", "http", "http2", "grpc"}))
-            found_.add("listener {}: protocol \"{}\" is unknown: write tcp, http, http2 or grpc",
+            found_.add("listener {}: protocol \"{}\" is unknown: expected tcp, http, http2 or grpc",
                        listener.port(), listener.protocol());
         if (listener.services().empty()) found_.add("listener {} has no service", listener.port());
         if (!one_of(listener.protocol(), {"", "tcp"})) return;

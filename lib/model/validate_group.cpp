@@ -37,7 +37,7 @@ void check_target(const std::string& target, Level level, Findings& findings) {
     const bool device = level == Level::Device;
     if (!target.starts_with("${") || RE2::FullMatch(target, device ? kOfDevice : kOfNode)) return;
     findings.add(
-        "\"{}\" is unknown: write {}", target,
+        "\"{}\" is unknown: expected {}", target,
         device ? "${device.attr.<name>}, ${device.model}, ${device.vendor}, ${device.type} or ${device.ids}"
                : "${attr.<name>}, ${meta.<key>}, ${node.datacenter}, ${node.class}, ${node.pool}, "
                  "${node.unique.id} or ${node.unique.name}");
@@ -46,22 +46,21 @@ void check_target(const std::string& target, Level level, Findings& findings) {
 Findings check_restart(const RestartPolicy& policy) {
     Findings findings;
     if (!one_of(policy.mode(), {"delay", "fail"}))
-        findings.add("restart mode \"{}\" is unknown: write fail or delay", policy.mode());
+        findings.add("restart mode \"{}\" is unknown: expected fail or delay", policy.mode());
     if (policy.attempts() == 0 && policy.mode() != "fail")
         findings.add(
-            "restart mode \"{}\" with {} attempts never restarts a task: write mode \"fail\", or more "
+            "restart mode \"{}\" with {} attempts never restarts a task: set mode = \"fail\", or increase "
             "attempts",
             policy.mode(), policy.attempts());
-    if (policy.attempts() < 0)
-        findings.add("restart attempts are {}: 0 or more are allowed", policy.attempts());
+    if (policy.attempts() < 0) findings.add("restart attempts is {}, expected 0 or more", policy.attempts());
     if (policy.interval() < 5 * kSecond)
-        findings.add("restart interval {} is too short: 5s or more are allowed",
+        findings.add("restart interval {} is too short: expected at least 5s",
                      format_duration(policy.interval()));
     if (static_cast<double>(policy.attempts()) * static_cast<double>(policy.delay()) >
         static_cast<double>(policy.interval()))
         findings.add(
-            "{} restarts do not fit into an interval of {} with a delay of {}: write a longer interval or a "
-            "shorter delay",
+            "{} restarts do not fit into an interval of {} with a delay of {}: increase the interval or "
+            "reduce the delay",
             policy.attempts(), format_duration(policy.interval()), format_duration(policy.delay()));
     return findings;
 }
@@ -95,15 +94,15 @@ Findings check_reschedule(const ReschedulePolicy& policy) {
         sound = false;
     };
     if (policy.attempts() > 0 && policy.unlimited())
-        refuse("reschedule has {} attempts and unlimited = true: write one of the two", policy.attempts());
+        refuse("reschedule has {} attempts and unlimited = true: set only one of them", policy.attempts());
     if (policy.delay() < 5 * kSecond)
-        refuse("reschedule delay {} is too short: 5s or more are allowed", format_duration(policy.delay()));
+        refuse("reschedule delay {} is too short: expected at least 5s", format_duration(policy.delay()));
     if (!one_of(policy.delay_function(), {"constant", "exponential", "fibonacci"}))
-        refuse("reschedule delay_function \"{}\" is unknown: write constant, exponential or fibonacci",
+        refuse("reschedule delay_function \"{}\" is unknown: expected constant, exponential or fibonacci",
                policy.delay_function());
     if (policy.delay_function() != "constant") {
         if (policy.max_delay() < 5 * kSecond)
-            refuse("reschedule max_delay {} is too short: 5s or more are allowed",
+            refuse("reschedule max_delay {} is too short: expected at least 5s",
                    format_duration(policy.max_delay()));
         if (policy.max_delay() < policy.delay())
             refuse("reschedule delay {} is longer than max_delay {}", format_duration(policy.delay()),
@@ -111,11 +110,11 @@ Findings check_reschedule(const ReschedulePolicy& policy) {
     }
     if (policy.unlimited()) return findings;
     if (policy.interval() < 15 * kSecond)
-        refuse("reschedule interval {} is too short: 15s or more are allowed",
+        refuse("reschedule interval {} is too short: expected at least 15s",
                format_duration(policy.interval()));
     if (sound && !attempts_fit(policy))
         findings.add(
-            "{} attempts do not fit into a reschedule interval of {} with a delay of {} ({}): write a longer "
+            "{} attempts do not fit into a reschedule interval of {} with a delay of {} ({}): increase the "
             "interval",
             policy.attempts(), format_duration(policy.interval()), format_duration(policy.delay()),
             policy.delay_function());
@@ -125,20 +124,20 @@ Findings check_reschedule(const ReschedulePolicy& policy) {
 Findings check_update(const UpdateStrategy& update) {
     Findings findings;
     if (!one_of(update.health_check(), {"checks", "task_states", "manual"}))
-        findings.add("update health_check \"{}\" is unknown: write checks, task_states or manual",
+        findings.add("update health_check \"{}\" is unknown: expected checks, task_states or manual",
                      update.health_check());
     if (update.max_parallel() < 0)
-        findings.add("update max_parallel is {}: 0 or more are allowed", update.max_parallel());
-    if (update.canary() < 0) findings.add("update canary is {}: 0 or more are allowed", update.canary());
+        findings.add("update max_parallel is {}, expected 0 or more", update.max_parallel());
+    if (update.canary() < 0) findings.add("update canary is {}, expected 0 or more", update.canary());
     if (update.canary() == 0 && update.auto_promote())
-        findings.add("update auto_promote needs canaries: write canary = 1 or more, or remove it");
+        findings.add("update auto_promote needs canaries: set canary to 1 or more, or remove auto_promote");
     if (update.min_healthy_time() < 0)
         findings.add("update min_healthy_time {} is negative", format_duration(update.min_healthy_time()));
     if (update.healthy_deadline() <= 0)
-        findings.add("update healthy_deadline is {}: more than 0 is needed",
+        findings.add("update healthy_deadline is {}, expected more than 0",
                      format_duration(update.healthy_deadline()));
     if (update.progress_deadline() < 0)
-        findings.add("update progress_deadline {} is negative: write 0 for none",
+        findings.add("update progress_deadline {} is negative: use 0 for no deadline",
                      format_duration(update.progress_deadline()));
     if (update.min_healthy_time() >= update.healthy_deadline())
         findings.add("update min_healthy_time {} must be shorter than healthy_deadline {}",
@@ -152,18 +151,18 @@ Findings check_update(const UpdateStrategy& update) {
             "restarts off",
             format_duration(update.template_deadline()), format_duration(update.min_healthy_time()));
     if (update.stagger() <= 0)
-        findings.add("update stagger is {}: more than 0 is needed", format_duration(update.stagger()));
+        findings.add("update stagger is {}, expected more than 0", format_duration(update.stagger()));
     return findings;
 }
 
 Findings check_migrate(const MigrateStrategy& migrate) {
     Findings findings;
     if (migrate.max_parallel() < 0)
-        findings.add("migrate max_parallel is {}: 0 or more are allowed", migrate.max_parallel());
+        findings.add("migrate max_parallel is {}, expected 0 or more", migrate.max_parallel());
     if (migrate.health_check().empty())
-        findings.add("migrate has no health_check: write checks or task_states");
+        findings.add("migrate has no health_check: expected checks or task_states");
     else if (!one_of(migrate.health_check(), {"checks", "task_states"}))
-        findings.add("migrate health_check \"{}\" is unknown: write checks or task_states",
+        findings.add("migrate health_check \"{}\" is unknown: expected checks or task_states",
                      migrate.health_check());
     if (migrate.min_healthy_time() < 0)
         findings.add("migrate min_healthy_time {} is negative", format_duration(migrate.min_healthy_time()));
@@ -182,11 +181,11 @@ Findings check_disconnect(const Job& job, const DisconnectStrategy& disconnect) 
     if (disconnect.stop_on_client_after() < 0) findings.add("disconnect.stop_on_client_after is negative");
     if (disconnect.lost_after() < 0) findings.add("disconnect.lost_after is negative");
     if (disconnect.has_stop_on_client_after() && disconnect.lost_after() != 0)
-        findings.add("disconnect has lost_after and stop_on_client_after: write one of the two");
+        findings.add("disconnect has lost_after and stop_on_client_after: set only one of them");
     if (!one_of(disconnect.reconcile(),
                 {"keep_original", "keep_replacement", "best_score", "longest_running"}))
         findings.add(
-            "disconnect.reconcile \"{}\" is unknown: write keep_original, keep_replacement, best_score or "
+            "disconnect.reconcile \"{}\" is unknown: expected keep_original, keep_replacement, best_score or "
             "longest_running",
             disconnect.reconcile());
     return findings;
@@ -224,20 +223,22 @@ void check_policies(const Job& job, const TaskGroup& group, Findings& findings) 
             findings.append(check_reschedule(group.reschedule_policy()));
     }
     if (group.ephemeral_disk().size_mb() < 10)
-        findings.add("ephemeral_disk has {} MB: 10 or more are needed", group.ephemeral_disk().size_mb());
+        findings.add("ephemeral_disk has {} MB, expected at least 10", group.ephemeral_disk().size_mb());
     if (group.has_update()) {
         bool allowed = job.type() == kJobTypeService || job.type() == kJobTypeSystem;
         if (!allowed)
-            findings.add("a job of type \"{}\" is not rolled out in steps: remove the update block",
+            findings.add("a job of type \"{}\" does not support rolling updates: remove the update block",
                          job.type());
         findings.append(check_update(group.update()));
         if (job.type() == kJobTypeSystem && group.update().canary() > 100)
-            findings.add("update canary is {}: of a system job it is a percentage of the nodes, 100 at most",
-                         group.update().canary());
+            findings.add(
+                "update canary is {}: in a system job it is a percentage of the nodes, so it must be at most "
+                "100",
+                group.update().canary());
     }
     if (group.has_migrate()) {
         if (job.type() != kJobTypeService)
-            findings.add("a job of type \"{}\" has no use for a migrate block: remove it", job.type());
+            findings.add("a job of type \"{}\" does not support a migrate block: remove it", job.type());
         else
             findings.append(check_migrate(group.migrate()));
     }
@@ -261,12 +262,13 @@ void check_scaling(const Job& job, const TaskGroup& group, Findings& findings) {
     if (!group.has_scaling()) return;
     const auto& scaling = group.scaling();
     Findings inner;
-    if (job.type() == kJobTypeSystem) inner.add("a system job is not scaled: remove the block");
+    if (job.type() == kJobTypeSystem)
+        inner.add("a system job cannot have a scaling policy: remove the block");
     if (!scaling.has_max()) inner.add("max is missing");
     if (scaling.min() < 0) inner.add("min is negative");
     if (scaling.has_max() && scaling.max() < scaling.min()) inner.add("max is less than min");
     if (scaling.has_max() && (group.count() < scaling.min() || group.count() > scaling.max()))
-        inner.add("the group's count is {}, and its scaling policy allows {} to {}", group.count(),
+        inner.add("the group's count is {}, but its scaling policy allows {} to {}", group.count(),
                   scaling.min(), scaling.max());
     findings.nest("Scaling policy validation failed", inner);
 }
@@ -281,8 +283,10 @@ void check_csi_block(const TaskGroup& group, const VolumeRequest& volume, Findin
     if (volume.sticky()) findings.add("sticky is for host volumes");
     const bool for_one = is_single_node_mode(mode) || (!volume.read_only() && is_single_writer_mode(mode));
     if (for_one && !volume.per_alloc() && group.count() > 1)
-        findings.add("{} is for one allocation, and the count is {}: with per_alloc each has its own volume",
-                     mode, group.count());
+        findings.add(
+            "{} allows only one allocation, but count is {}: set per_alloc = true to give each its own "
+            "volume",
+            mode, group.count());
 }
 
 void check_volumes(const Job& job, const TaskGroup& group, Findings& findings) {
@@ -291,14 +295,14 @@ void check_volumes(const Job& job, const TaskGroup& group, Findings& findings) {
     for (const auto& [name, volume] : sorted) {
         Findings inner;
         if (!one_of(volume->type(), {"host", "csi"}))
-            inner.add("type \"{}\" is unknown: write host or csi", volume->type());
+            inner.add("type \"{}\" is unknown: expected host or csi", volume->type());
         if (volume->source().empty()) inner.add("source is missing");
         if (volume->type() == kCsiVolume) check_csi_block(group, *volume, inner);
         if (volume->per_alloc() && runs_on_every_node(job.type()))
-            inner.add("per_alloc is not for {} jobs", job.type());
+            inner.add("per_alloc is not supported in {} jobs", job.type());
         if (volume->per_alloc() && group.update().canary() > 0)
-            inner.add("per_alloc does not go with canaries");
-        if (volume->per_alloc() && volume->sticky()) inner.add("per_alloc does not go with sticky");
+            inner.add("per_alloc cannot be combined with canaries");
+        if (volume->per_alloc() && volume->sticky()) inner.add("per_alloc cannot be combined with sticky");
         findings.nest(fmt::format("Task group volume validation for {} failed", name), inner);
     }
 }
@@ -311,11 +315,11 @@ void check_tasks(const Job& job, const TaskGroup& group, Findings& findings) {
         if (task.name().empty())
             findings.add("task {} has no name", i + 1);
         else if (auto [before, fresh] = seen.emplace(task.name(), i); !fresh)
-            findings.add("task {} is called \"{}\", as task {} is: each needs a name of its own", i + 1,
+            findings.add("task {} has the same name (\"{}\") as task {}: names must be unique", i + 1,
                          task.name(), before->second + 1);
         leaders += task.leader() ? 1 : 0;
     }
-    if (leaders > 1) findings.add("{} tasks are leaders: one may be", leaders);
+    if (leaders > 1) findings.add("{} tasks are leaders: only one is allowed", leaders);
     for (const auto& task : group.tasks())
         findings.nest(fmt::format("Task {} validation failed", task.name()), check_task(job, group, task));
 }
@@ -338,30 +342,37 @@ Findings check_constraint(const Constraint& constraint, Level level) {
             findings.add("distinct_property is for jobs and groups: move it out of the task");
         auto count = right.empty() ? std::optional<uint64_t>(1) : parse_uint(right);
         if (!count)
-            findings.add("distinct_property has the value \"{}\": write how many may share one, 1 or more",
-                         right);
+            findings.add(
+                "distinct_property has the value \"{}\", expected the number of allocations allowed per "
+                "property value (1 or more)",
+                right);
         else if (*count < 1)
-            findings.add("distinct_property has the value {}: write how many may share one, 1 or more",
-                         *count);
+            findings.add(
+                "distinct_property has the value {}, expected the number of allocations allowed per property "
+                "value (1 or more)",
+                *count);
     } else if (one_of(operand, {"set_contains", "set_contains_all", "set_contains_any"})) {
-        if (right.empty())
-            findings.add("operator \"{}\" needs a value: names with commas between them", operand);
+        if (right.empty()) findings.add("operator \"{}\" needs a value: a comma-separated list", operand);
     } else if (operand == "regexp") {
         RE2 pattern(right, RE2::Quiet);
-        if (!pattern.ok()) findings.add("\"{}\" is no regular expression: {}", right, pattern.error());
+        if (!pattern.ok())
+            findings.add("\"{}\" is not a valid regular expression: {}", right, pattern.error());
     } else if (operand == "version" || operand == "semver") {
         if (operand == "semver" && right.find("~>") != std::string::npos)
-            findings.add("semver does not know \"~>\": write operator \"version\", or \">= 1.2, < 2\"");
+            findings.add(
+                "semver does not support \"~>\": use operator \"version\", or a range such as \">= 1.2, < "
+                "2\"");
         else if (!is_version_constraint(right))
-            findings.add("\"{}\" is no constraint on versions: write one such as \">= 1.2, < 2\"", right);
+            findings.add("\"{}\" is not a valid version constraint: expected one such as \">= 1.2, < 2\"",
+                         right);
     } else if (operand == "is_set" || operand == "is_not_set") {
         if (!right.empty()) findings.add("operator \"{}\" takes no value", operand);
     } else if (one_of(operand, {"=", "==", "is", "!=", "not", "<", "<=", ">", ">="})) {
         if (right.empty()) findings.add("operator \"{}\" needs a value", operand);
     } else {
         findings.add(
-            "operator \"{}\" is unknown: write =, !=, <, <=, >, >=, regexp, version, semver, set_contains, "
-            "set_contains_any, is_set, is_not_set, distinct_hosts or distinct_property",
+            "operator \"{}\" is unknown: expected =, !=, <, <=, >, >=, regexp, version, semver, "
+            "set_contains, set_contains_any, is_set, is_not_set, distinct_hosts or distinct_property",
             operand);
     }
     if (needs_left) check_target(constraint.l_target(), level, findings);
@@ -369,7 +380,7 @@ Findings check_constraint(const Constraint& constraint, Level level) {
     if (one_of(operand, {"=", "==", "is"}) && is_text(constraint.l_target()) && is_text(right) &&
         constraint.l_target() != right)
         findings.add(
-            "the text \"{}\" never equals \"{}\": an attribute of the node is written as "
+            "the literal \"{}\" never equals \"{}\": to refer to a node attribute, use the form "
             "${{attr.kernel.name}}",
             constraint.l_target(), right);
     if (needs_left && constraint.l_target().empty()) findings.add("the attribute is missing");
@@ -386,9 +397,10 @@ Findings check_affinity(const Affinity& affinity, Level level) {
         findings.add("operator \"{}\" is for constraints, not for affinities", affinity.operand());
     else
         findings.append(check_constraint(same, level));
-    if (affinity.weight() == 0) findings.add("weight 0 has no effect: write -100 to 100");
+    if (affinity.weight() == 0)
+        findings.add("weight 0 has no effect: expected a nonzero value from -100 to 100");
     if (affinity.weight() < -100 || affinity.weight() > 100)
-        findings.add("weight {} is out of range: write -100 to 100", affinity.weight());
+        findings.add("weight {} is out of range: expected -100 to 100", affinity.weight());
     return findings;
 }
 
@@ -397,15 +409,16 @@ Findings check_spread(const Spread& spread) {
     check_target(spread.attribute(), Level::Job, findings);
     if (spread.attribute().empty()) findings.add("the attribute is missing");
     if (spread.weight() <= 0 || spread.weight() > 100)
-        findings.add("weight {} is out of range: write 1 to 100", spread.weight());
+        findings.add("weight {} is out of range: expected 1 to 100", spread.weight());
     std::set<std::string> seen;
     uint64_t sum = 0;
     for (const auto& target : spread.spread_target()) {
-        if (!seen.insert(target.value()).second) findings.add("target \"{}\" is there twice", target.value());
+        if (!seen.insert(target.value()).second)
+            findings.add("target \"{}\" is defined twice", target.value());
         if (target.percent() > 100) findings.add("target \"{}\" has more than 100 percent", target.value());
         sum += target.percent();
     }
-    if (sum > 100) findings.add("the targets' percent add up to {}: 100 at most are allowed", sum);
+    if (sum > 100) findings.add("the targets' percentages add up to {}, expected at most 100", sum);
     return findings;
 }
 
@@ -414,8 +427,8 @@ Findings check_group(const Job& job, const TaskGroup& group) {
     if (group.name().empty())
         findings.add("Missing task group name");
     else if (group.name().find('\0') != std::string::npos)
-        findings.add("the group's name has a null character");
-    if (group.count() < 0) findings.add("count is {}: 0 or more are allowed", group.count());
+        findings.add("the group's name contains a null character");
+    if (group.count() < 0) findings.add("count is {}, expected 0 or more", group.count());
     if (group.tasks().empty()) findings.add("the group has no task");
     for (int i = 0; i < group.constraints_size(); i++)
         findings.nest(fmt::format("Constraint {} validation failed", i + 1),
@@ -423,10 +436,9 @@ Findings check_group(const Job& job, const TaskGroup& group) {
     if (job.type() == kJobTypeSystem) {
         if (!group.affinities().empty())
             findings.add(
-                "a system job runs on every node that suits: remove the affinity block, or write a "
-                "constraint");
+                "a system job runs on every feasible node: remove the affinity block, or use a constraint");
         if (!group.spreads().empty())
-            findings.add("a system job runs on every node that suits: remove the spread block");
+            findings.add("a system job runs on every feasible node: remove the spread block");
     } else {
         for (int i = 0; i < group.affinities_size(); i++)
             findings.nest(fmt::format("Affinity {} validation failed", i + 1),

@@ -53,7 +53,8 @@ Findings check_microvm_task(const TaskGroup& group, const Task& task) {
         findings.add("volume_mount: a microVM cannot mount the host's volumes");
     if (task.has_csi_plugin_config()) findings.add("csi_plugin: a microVM cannot serve the host's volumes");
     if (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate())
-        findings.add("ephemeral_disk: a microVM's files end with it; remove sticky and migrate");
+        findings.add(
+            "ephemeral_disk: a microVM's files are deleted when it stops; remove sticky and migrate");
     const Resources& resources = task.resources();
     if (!resources.devices().empty()) findings.add("device: a microVM cannot use the host's devices");
     if (resources.memory_max_mb() < 0) findings.add("memory_max = -1: a microVM needs a memory limit");

@@ -19,12 +19,12 @@ void check_port(const Port& port, const std::string& mode, std::set<std::string>
                 std::map<std::string, std::string>& statics, Findings& findings) {
     if (port.label().empty()) findings.add("a port has no label");
     if (!labels.insert(port.label()).second)
-        findings.add("port \"{}\" is there twice: each needs a label of its own", port.label());
+        findings.add("port \"{}\" is defined twice: labels must be unique", port.label());
     if (port.value() < 0) findings.add("port \"{}\": static = {} is negative", port.label(), port.value());
     if (port.value() > 65535)
         findings.add("port \"{}\": static = {} is above 65535", port.label(), port.value());
     if (port.to() < -1)
-        findings.add("port \"{}\": to = {} is no port; -1 stands for the same number as outside",
+        findings.add("port \"{}\": to = {} is not a valid port; use -1 for the same number as the host port",
                      port.label(), port.to());
     if (port.to() > 65535) findings.add("port \"{}\": to = {} is above 65535", port.label(), port.to());
     if (port.ignore_collision() && mode != "" && mode != "host")
@@ -33,7 +33,7 @@ void check_port(const Port& port, const std::string& mode, std::set<std::string>
     if (port.value() <= 0 || port.ignore_collision()) return;
     std::string key = fmt::format("{}/{}", port.host_network(), port.value());
     if (auto [before, fresh] = statics.emplace(key, port.label()); !fresh)
-        findings.add("port {} is wanted twice, the first time as \"{}\"", port.value(), before->second);
+        findings.add("static port {} is already reserved as \"{}\"", port.value(), before->second);
 }
 
 // A label of the group's, a number, or what only the client knows.
@@ -61,37 +61,38 @@ bool is_whole_url(std::string_view path) {
 Findings check_check(const ServiceCheck& check, const Service& service) {
     Findings findings;
     if (!one_of(check.type(), {"http", "tcp", "grpc", "script"}))
-        findings.add("check type \"{}\" is unknown: write tcp, http, grpc or script", check.type());
+        findings.add("check type \"{}\" is unknown: expected tcp, http, grpc or script", check.type());
     // An exposed check gets a port of its own.
     const bool needs_port = one_of(check.type(), {"http", "tcp", "grpc"}) && !check.expose();
     if (needs_port && check.port_label().empty() && service.port_label().empty())
         findings.add("a port is required, but neither the check nor its service has one");
     if (check.interval() < kSecond)
-        findings.add("interval {} is too short: 1s or more are allowed", format_duration(check.interval()));
+        findings.add("interval {} is too short: expected at least 1s", format_duration(check.interval()));
     if (check.timeout() < kSecond)
-        findings.add("timeout {} is too short: 1s or more are allowed", format_duration(check.timeout()));
+        findings.add("timeout {} is too short: expected at least 1s", format_duration(check.timeout()));
     if (check.type() == "http" && check.path().empty()) findings.add("a check of type http needs a path");
     if (check.type() == "http" && is_whole_url(check.path()))
-        findings.add("path \"{}\" is a whole URL: write what comes after the port", check.path());
+        findings.add("path \"{}\" is a full URL: expected only the path, such as \"/health\"", check.path());
     if (check.type() == "script" && check.command().empty())
         findings.add("a check of type script needs a command");
     if (!one_of(check.initial_status(), {"", "passing", "warning", "critical"}))
-        findings.add("initial_status \"{}\" is unknown: write passing, warning or critical",
+        findings.add("initial_status \"{}\" is unknown: expected passing, warning or critical",
                      check.initial_status());
     if (!one_of(check.on_update(), {"", "require_healthy", "ignore_warnings", "ignore"}))
-        findings.add("on_update \"{}\" is unknown: write require_healthy, ignore_warnings or ignore",
+        findings.add("on_update \"{}\" is unknown: expected require_healthy, ignore_warnings or ignore",
                      check.on_update());
     if (!one_of(check.address_mode(), {"", "host", "driver", "alloc", "alloc_ipv6"}))
-        findings.add("address_mode \"{}\" is not for checks: write host, driver, alloc or alloc_ipv6",
-                     check.address_mode());
+        findings.add(
+            "address_mode \"{}\" is not valid for checks: expected host, driver, alloc or alloc_ipv6",
+            check.address_mode());
     constexpr size_t kNotesMax = 255;
-    if (check.notes().size() > kNotesMax) findings.add("notes may have {} characters at most", kNotesMax);
+    if (check.notes().size() > kNotesMax) findings.add("notes must have at most {} characters", kNotesMax);
     if (check.success_before_passing() < 0) findings.add("success_before_passing is negative");
     if (check.failures_before_critical() < 0) findings.add("failures_before_critical is negative");
     if (check.failures_before_warning() < 0) findings.add("failures_before_warning is negative");
     if (check.has_check_restart()) {
         if (check.check_restart().limit() > 0 && check.on_update() == "ignore")
-            findings.add("check_restart and on_update \"ignore\" contradict one another");
+            findings.add("check_restart and on_update \"ignore\" cannot be combined");
         if (check.check_restart().limit() < 0)
             findings.add("check_restart: limit {} is negative", check.check_restart().limit());
         if (check.check_restart().grace() < 0)
@@ -109,28 +110,30 @@ Findings check_service(const Service& service, bool of_task) {
     RE2::GlobalReplace(&name, kVariable, "x");
     if (!is_service_name(name))
         findings.add(
-            "service name \"{}\": write 1 to 63 letters, digits or \"-\", which is not first or last",
+            "service name \"{}\": expected 1 to 63 letters, digits or \"-\", with no \"-\" at the start or "
+            "end",
             service.name());
     if (!one_of(service.provider(), {"consul", "nomad"}))
-        findings.add("provider \"{}\" is unknown: write consul or nomad", service.provider());
+        findings.add("provider \"{}\" is unknown: expected consul or nomad", service.provider());
     if (service.provider() == "consul" && !one_of(service.kind(), {"", "api-gateway", "ingress-gateway",
                                                                    "mesh-gateway", "terminating-gateway"}))
         findings.add(
-            "kind {:?} is unknown: write api-gateway, ingress-gateway, mesh-gateway or terminating-gateway",
+            "kind {:?} is unknown: expected api-gateway, ingress-gateway, mesh-gateway or "
+            "terminating-gateway",
             service.kind());
     if (!one_of(service.address_mode(), {"", "auto", "host", "driver", "alloc", "alloc_ipv6"}))
-        findings.add("address_mode \"{}\" is unknown: write auto, host, driver, alloc or alloc_ipv6",
+        findings.add("address_mode \"{}\" is unknown: expected auto, host, driver, alloc or alloc_ipv6",
                      service.address_mode());
     if (!service.address().empty() && !one_of(service.address_mode(), {"", "auto"}))
-        findings.add("an address of its own needs address_mode \"auto\"");
+        findings.add("a custom address needs address_mode \"auto\"");
     if (!one_of(service.on_update(), {"", "require_healthy", "ignore_warnings", "ignore"}))
-        findings.add("on_update \"{}\" is unknown: write require_healthy, ignore_warnings or ignore",
+        findings.add("on_update \"{}\" is unknown: expected require_healthy, ignore_warnings or ignore",
                      service.on_update());
     std::set<std::string> names;
     for (const auto& check : service.checks()) {
         // Of a group's services two may have one name, as two without a name have.
         if (!names.insert(check.name()).second && of_task)
-            findings.add("check \"{}\" is there twice", check.name());
+            findings.add("check \"{}\" is defined twice", check.name());
         findings.nest(fmt::format("Check {} invalid", check.name()), check_check(check, service));
     }
     return findings;
@@ -181,7 +184,7 @@ Findings check_networks(const TaskGroup& group) {
         for (const auto& port : network.dynamic_ports()) check_port(port, mode, labels, statics, findings);
         const auto& hostname = network.hostname();
         if (!hostname.empty() && hostname.find("${") == std::string::npos && !is_hostname(hostname))
-            findings.add("hostname \"{}\" is no DNS name", hostname);
+            findings.add("hostname \"{}\" is not a valid DNS name", hostname);
         for (const auto& [name, value] : network.cni().args())
             if (name.find(';') != std::string::npos || value.find(';') != std::string::npos)
                 findings.add("CNI args may not contain ';': \"{}\"", name);
@@ -200,7 +203,7 @@ void warn_ports(const TaskGroup& group, std::vector<std::string>& warnings) {
     for (const auto& service : group.services())
         for (const auto& label : missing_ports(service, labels))
             warnings.push_back(
-                fmt::format("group \"{}\": service \"{}\" names the port \"{}\", which no network block has",
+                fmt::format("group \"{}\": service \"{}\" uses port \"{}\", which no network block defines",
                             group.name(), service.name(), label));
 }
 
@@ -235,13 +238,13 @@ Findings check_services(const TaskGroup& group) {
         for (const auto& service : task.services()) {
             check(service, &task);
             for (const auto& label : missing_ports(service, labels))
-                findings.add("Service {} of task \"{}\" names the port \"{}\", which no network block has",
+                findings.add("Service {} of task \"{}\" uses port \"{}\", which no network block defines",
                              service.name(), task.name(), label);
         }
     }
     findings.append(check_connect(group));
     if (providers.size() > 1)
-        findings.add("the group's services have several providers: write the same for all");
+        findings.add("the group's services have different providers: use the same provider for all");
     return findings;
 }
 

@@ -39,8 +39,8 @@ bool escapes(std::string_view path, int levels) {
 Findings check_device(const RequestedDevice& device) {
     Findings findings;
     if (device.name().empty())
-        findings.add("a device has no name: write type, vendor/type or vendor/type/name");
-    if (device.has_count() && device.count() == 0) findings.add("count is 0: 1 or more are needed");
+        findings.add("a device has no name: expected type, vendor/type or vendor/type/name");
+    if (device.has_count() && device.count() == 0) findings.add("count is 0, expected at least 1");
     for (int i = 0; i < device.constraints_size(); i++)
         findings.nest(fmt::format("Constraint {} validation failed", i + 1),
                       check_constraint(device.constraints(i), Level::Device));
@@ -48,17 +48,18 @@ Findings check_device(const RequestedDevice& device) {
         findings.nest(fmt::format("Affinity {} validation failed", i + 1),
                       check_affinity(device.affinities(i), Level::Device));
     if (!device.memory().empty() && !size_in_mib(device.memory()))
-        findings.add("memory is \"{}\": write a size with its unit, such as \"10 GiB\"", device.memory());
+        findings.add("memory is \"{}\", expected a size with a unit, such as \"10 GiB\"", device.memory());
     constexpr int kOtherwiseMax = 4;
     if (device.otherwise_size() > kOtherwiseMax)
-        findings.add("there are {} otherwise blocks: {} at most are allowed", device.otherwise_size(),
+        findings.add("there are {} otherwise blocks, expected at most {}", device.otherwise_size(),
                      kOtherwiseMax);
     for (const auto& other : device.otherwise())
         if (other.otherwise().empty())
             findings.nest(fmt::format("otherwise \"{}\" failed validation", other.name()),
                           check_device(other));
         else
-            findings.add("otherwise \"{}\" has one inside: write them one after the other", other.name());
+            findings.add("otherwise \"{}\" contains another otherwise block: list them one after the other",
+                         other.name());
     return findings;
 }
 
@@ -78,19 +79,19 @@ void check_template_text(const Template& tmpl, Findings& findings) {
 Findings check_template(const Template& tmpl) {
     Findings findings;
     if (tmpl.source_path().empty() && tmpl.embedded_tmpl().empty())
-        findings.add("source and data are missing: write one of the two");
+        findings.add("source and data are missing: set one of them");
     if (!tmpl.embedded_tmpl().empty()) check_template_text(tmpl, findings);
     if (tmpl.dest_path().empty())
         findings.add("destination is missing");
     else if (tmpl.dest_path().find("${") == std::string::npos && escapes(tmpl.dest_path(), 1))
-        findings.add("destination \"{}\" leads out of the allocation's directory", tmpl.dest_path());
+        findings.add("destination \"{}\" escapes the allocation's directory", tmpl.dest_path());
     const auto& mode = tmpl.change_mode();
     if (!one_of(mode, {"noop", "restart", "signal", "script"}))
-        findings.add("change_mode \"{}\" is unknown: write noop, restart, signal or script", mode);
+        findings.add("change_mode \"{}\" is unknown: expected noop, restart, signal or script", mode);
     if (mode == "signal" && tmpl.change_signal().empty())
         findings.add("change_mode \"signal\" needs a change_signal");
     if (mode == "signal" && tmpl.envvars())
-        findings.add("a signal brings no new environment to a task: write change_mode \"restart\"");
+        findings.add("a signal cannot update a task's environment: use change_mode \"restart\"");
     if (mode == "script" && !tmpl.has_change_script())
         findings.add("change_mode \"script\" needs a change_script block");
     if (mode == "script" && tmpl.has_change_script() && tmpl.change_script().command().empty())
@@ -98,7 +99,7 @@ Findings check_template(const Template& tmpl) {
     if (tmpl.splay() < 0) findings.add("splay is negative");
     static const RE2 kOctal("0?[0-7]{1,4}");
     if (!tmpl.perms().empty() && !RE2::FullMatch(tmpl.perms(), kOctal))
-        findings.add("perms are \"{}\": write an octal number, such as \"644\"", tmpl.perms());
+        findings.add("perms is \"{}\", expected an octal number such as \"644\"", tmpl.perms());
     if (tmpl.wait().has_min() && tmpl.wait().has_max() && tmpl.wait().min() > tmpl.wait().max())
         findings.add("wait: min {} is longer than max {}", format_duration(tmpl.wait().min()),
                      format_duration(tmpl.wait().max()));
@@ -109,9 +110,9 @@ Findings check_artifact(const TaskArtifact& artifact) {
     Findings findings;
     if (artifact.getter_source().empty()) findings.add("source is missing");
     if (!one_of(artifact.getter_mode(), {"any", "file", "dir"}))
-        findings.add("mode \"{}\" is unknown: write any, file or dir", artifact.getter_mode());
+        findings.add("mode \"{}\" is unknown: expected any, file or dir", artifact.getter_mode());
     if (artifact.relative_dest().find("${") == std::string::npos && escapes(artifact.relative_dest(), 1))
-        findings.add("destination \"{}\" leads out of the allocation's directory", artifact.relative_dest());
+        findings.add("destination \"{}\" escapes the allocation's directory", artifact.relative_dest());
     auto checksum = artifact.getter_options().find("checksum");
     if (checksum == artifact.getter_options().end() || checksum->second.find("${") != std::string::npos)
         return findings;
@@ -121,27 +122,27 @@ Findings check_artifact(const TaskArtifact& artifact) {
         return findings;
     }
     if (checksum->second.find("://") != std::string::npos) {
-        findings.add("checksum is a URL: write \"file:\" before it");
+        findings.add("checksum is a URL: prefix it with \"file:\"");
         return findings;
     }
     auto parts = split(checksum->second, ':');
     if (parts.size() != 2) {
-        findings.add("checksum is \"{}\": write \"type:value\"", checksum->second);
+        findings.add("checksum is \"{}\", expected \"type:value\"", checksum->second);
         return findings;
     }
     const std::map<std::string, size_t> digits{{"md5", 32}, {"sha1", 40}, {"sha256", 64}, {"sha512", 128}};
     auto kind = digits.find(parts[0]);
     if (kind == digits.end())
-        findings.add("checksum type \"{}\" is unknown: write md5, sha1, sha256 or sha512", parts[0]);
+        findings.add("checksum type \"{}\" is unknown: expected md5, sha1, sha256 or sha512", parts[0]);
     else if (parts[1].size() != kind->second)
-        findings.add("a checksum of type {} has another length than \"{}\"", parts[0], parts[1]);
+        findings.add("the {} checksum \"{}\" has the wrong length", parts[0], parts[1]);
     return findings;
 }
 
 Findings check_vault(const Vault& vault) {
     Findings findings;
     if (!one_of(vault.change_mode(), {"noop", "restart", "signal"}))
-        findings.add("change_mode \"{}\" is unknown: write noop, restart or signal", vault.change_mode());
+        findings.add("change_mode \"{}\" is unknown: expected noop, restart or signal", vault.change_mode());
     if (vault.change_mode() == "signal" && vault.change_signal().empty())
         findings.add("change_mode \"signal\" needs a change_signal");
     for (const auto& policy : vault.policies())
@@ -154,19 +155,20 @@ Findings check_identity(const WorkloadIdentity& identity) {
     bool is_default = identity.name().empty() || identity.name() == "default";
     static const RE2 kName(R"([a-zA-Z0-9-_]{1,128})");
     if (!is_default && !RE2::FullMatch(identity.name(), kName))
-        findings.add("name \"{}\": write 1 to 128 letters, digits, \"-\" or \"_\"", identity.name());
+        findings.add("name \"{}\": expected 1 to 128 letters, digits, \"-\" or \"_\"", identity.name());
     if (std::count(identity.audience().begin(), identity.audience().end(), "") > 0)
         findings.add("identity \"{}\" has an empty audience", identity.name());
     if (is_default && identity.ttl() != 0)
-        findings.add("the default identity has no ttl: remove it, or give the identity a name");
+        findings.add("the default identity cannot have a ttl: remove it, or give the identity a name");
     if (identity.ttl() < 0) findings.add("ttl is negative");
     if (!one_of(identity.change_mode(), {"", "noop", "restart", "signal"}))
-        findings.add("change_mode \"{}\" is unknown: write noop, restart or signal", identity.change_mode());
+        findings.add("change_mode \"{}\" is unknown: expected noop, restart or signal",
+                     identity.change_mode());
     if (identity.change_mode() == "signal" && identity.change_signal().empty())
         findings.add("change_mode \"signal\" needs a change_signal");
     if (!identity.filepath().empty() && !identity.file()) findings.add("filepath needs file = true");
     if (escapes(identity.filepath(), 1))
-        findings.add("filepath \"{}\" leads out of the allocation's directory", identity.filepath());
+        findings.add("filepath \"{}\" escapes the allocation's directory", identity.filepath());
     return findings;
 }
 
@@ -181,9 +183,9 @@ void check_names_inside(const Task& task, Findings& findings) {
         if (secret.path().empty()) findings.add("secret \"{}\" must have a path", secret.name());
         bool builtin = secret.provider() == "nomad" || secret.provider() == "vault";
         if (builtin && !secret.env().empty())
-            findings.add("secret \"{}\": env is only for providers that are plugins", secret.name());
+            findings.add("secret \"{}\": env is only for plugin providers", secret.name());
         if (!builtin && !secret.config().fields().empty())
-            findings.add("secret \"{}\": a provider that is a plugin takes env, not config", secret.name());
+            findings.add("secret \"{}\": a plugin provider takes env, not config", secret.name());
     }
     seen.clear();
     for (const auto& action : task.actions()) {
@@ -215,7 +217,7 @@ void check_files(const TaskGroup& group, const Task& task, Findings& findings) {
         if (file.empty())
             findings.add("dispatch_payload: file is missing");
         else if (escapes(file, 0))
-            findings.add("dispatch_payload: file \"{}\" leads out of the task's directory", file);
+            findings.add("dispatch_payload: file \"{}\" escapes the task's directory", file);
     }
     for (int i = 0; i < task.volume_mounts_size(); i++) {
         const auto& mount = task.volume_mounts(i);
@@ -225,11 +227,11 @@ void check_files(const TaskGroup& group, const Task& task, Findings& findings) {
             findings.add("volume_mount {}: the group has no volume \"{}\"", i + 1, mount.volume());
         if (!one_of(mount.propagation_mode(), {"", "private", "host-to-task", "bidirectional"}))
             findings.add(
-                "volume_mount {}: propagation_mode \"{}\" is unknown: write private, host-to-task or "
+                "volume_mount {}: propagation_mode \"{}\" is unknown: expected private, host-to-task or "
                 "bidirectional",
                 i + 1, mount.propagation_mode());
         if (!one_of(mount.selinux_label(), {"", "z", "Z"}))
-            findings.add("volume_mount {}: selinux_label \"{}\" is unknown: write z or Z", i + 1,
+            findings.add("volume_mount {}: selinux_label \"{}\" is unknown: expected z or Z", i + 1,
                          mount.selinux_label());
     }
 }
@@ -260,15 +262,15 @@ void check_log_output(const TaskGroup& group, const Task& task, Findings& findin
 void check_logs(const TaskGroup& group, const Task& task, Findings& findings) {
     const auto& logs = task.log_config();
     if (!logs.output().empty()) check_log_output(group, task, findings);
-    if (logs.max_files() < 1) findings.add("logs: max_files is {}: 1 or more are needed", logs.max_files());
+    if (logs.max_files() < 1) findings.add("logs: max_files is {}, expected at least 1", logs.max_files());
     if (logs.max_file_size_mb() < 1)
-        findings.add("logs: max_file_size is {} MB: 1 or more are needed", logs.max_file_size_mb());
+        findings.add("logs: max_file_size is {} MB, expected at least 1", logs.max_file_size_mb());
     int64_t disk = group.ephemeral_disk().size_mb();
     double use = static_cast<double>(logs.max_files()) * static_cast<double>(logs.max_file_size_mb());
     if (!logs.disabled() && disk > 0 && use >= static_cast<double>(disk))
         findings.add(
-            "the logs may take {:.0f} MB, and the group's ephemeral_disk has {} MB: make the disk larger or "
-            "the logs smaller",
+            "the logs may take {:.0f} MB, but the group's ephemeral_disk has {} MB: increase its size, or "
+            "reduce max_files or max_file_size",
             use, disk);
 }
 
@@ -288,13 +290,13 @@ void check_times(const Job& job, const TaskGroup& group, const Task& task, Findi
 Findings check_resources(const Resources& resources) {
     Findings findings;
     if (resources.cores() > 0 && resources.cpu() > 0)
-        findings.add("cpu and cores are both set: write one of the two");
-    if (resources.cores() < 0) findings.add("cores are {}: 0 or more are allowed", resources.cores());
+        findings.add("cpu and cores are both set: set only one of them");
+    if (resources.cores() < 0) findings.add("cores is {}, expected 0 or more", resources.cores());
     Findings minimum;
     if (resources.cores() <= 0 && resources.cpu() < 1)
-        minimum.add("cpu is {} MHz: 1 or more are needed", resources.cpu());
+        minimum.add("cpu is {} MHz, expected at least 1", resources.cpu());
     if (resources.memory_mb() < 10)
-        minimum.add("memory is {} MB: 10 or more are needed", resources.memory_mb());
+        minimum.add("memory is {} MB, expected at least 10", resources.memory_mb());
     findings.nest(minimum);
     for (int i = 0; i < resources.devices_size(); i++)
         findings.nest(fmt::format("device {} failed validation", i + 1), check_device(resources.devices(i)));
@@ -302,19 +304,19 @@ Findings check_resources(const Resources& resources) {
     if (max < -1 || (max > 0 && max < resources.memory_mb()))
         findings.add("memory_max ({} MB) is less than memory ({} MB)", max, resources.memory_mb());
     if (resources.secrets_mb() < 0 || resources.secrets_mb() > resources.memory_mb())
-        findings.add("secrets are {} MB: 0 to {}, which is the memory, are allowed", resources.secrets_mb(),
+        findings.add("secrets is {} MB, expected 0 to {} (the task's memory)", resources.secrets_mb(),
                      resources.memory_mb());
     if (resources.has_numa()) {
         const auto& affinity = resources.numa().affinity();
         if (!one_of(affinity, {"none", "prefer", "require"}))
-            findings.add("numa affinity \"{}\" is unknown: write none, prefer or require", affinity);
+            findings.add("numa affinity \"{}\" is unknown: expected none, prefer or require", affinity);
         if (affinity != "none" && resources.cores() <= 0)
             findings.add("numa affinity \"{}\" needs cores to be set", affinity);
         std::set<std::string> devices;
         for (const auto& device : resources.devices()) devices.insert(device.name());
         for (const auto& name : resources.numa().devices())
             if (!devices.contains(name))
-                findings.add("numa names the device \"{}\", which the task does not ask for", name);
+                findings.add("numa names the device \"{}\", which the task does not request", name);
     }
     return findings;
 }
@@ -324,16 +326,17 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
     if (task.name().empty()) findings.add("Missing task name");
     if (task.name().size() > kTaskNameBytesMax)
         findings.add(
-            "the task's name has {} bytes: {} at most are allowed, as it names the files of its logs",
+            "the task's name has {} bytes, expected at most {}, because it is used in log file names",
             task.name().size(), kTaskNameBytesMax);
     if (task.name().find_first_of("/\\") != std::string::npos)
-        findings.add("the task's name \"{}\" has a slash: it is to name a directory", task.name());
+        findings.add("the task's name \"{}\" contains a slash, which is not allowed in a directory name",
+                     task.name());
     else if (task.name().find('\0') != std::string::npos)
-        findings.add("the task's name has a null character");
+        findings.add("the task's name contains a null character");
     else if (task.name() == "." || task.name() == "..")
-        findings.add("no task can be called \"{}\": it is to name a directory", task.name());
+        findings.add("a task cannot be named \"{}\", which is not a valid directory name", task.name());
     if (task.name() == "alloc")
-        findings.add("no task can be called \"alloc\": that is the directory which the tasks share");
+        findings.add("a task cannot be named \"alloc\", which is the name of the shared directory");
     if (task.driver().empty()) findings.add("Missing task driver");
     if (task.driver() == kOciDriver)
         for (const auto& option : docker_daemon_options(task.config()))
@@ -347,7 +350,7 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
                       check_constraint(task.constraints(i), Level::Task));
     if (job.type() == kJobTypeSystem && !task.affinities().empty())
         findings.add(
-            "a system job runs on every node that suits: remove the affinity block, or write a constraint");
+            "a system job runs on every feasible node: remove the affinity block, or use a constraint");
     for (int i = 0; job.type() != kJobTypeSystem && i < task.affinities_size(); i++)
         findings.nest(fmt::format("Affinity {} validation failed", i + 1),
                       check_affinity(task.affinities(i), Level::Task));
@@ -358,9 +361,9 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
         findings.nest(fmt::format("Identity {} is invalid", identity.name()), check_identity(identity));
     if (task.has_lifecycle() && !one_of(task.lifecycle().hook(), {"prestart", "poststart", "poststop"})) {
         if (task.lifecycle().hook().empty())
-            findings.add("lifecycle has no hook: write prestart, poststart or poststop");
+            findings.add("lifecycle has no hook: expected prestart, poststart or poststop");
         else
-            findings.add("lifecycle hook \"{}\" is unknown: write prestart, poststart or poststop",
+            findings.add("lifecycle hook \"{}\" is unknown: expected prestart, poststart or poststop",
                          task.lifecycle().hook());
     }
     if (task.has_schedule())
@@ -369,7 +372,7 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
     check_names_inside(task, findings);
     if (task.has_csi_plugin_config() &&
         !one_of(task.csi_plugin_config().type(), {"node", "controller", "monolith"}))
-        findings.add("csi_plugin type \"{}\" is unknown: write node, controller or monolith",
+        findings.add("csi_plugin type \"{}\" is unknown: expected node, controller or monolith",
                      task.csi_plugin_config().type());
     if (task.has_csi_plugin_config())
         if (const auto named = check_csi_id("the id of csi_plugin", task.csi_plugin_config().id()); !named)

@@ -58,7 +58,7 @@ Result<MkdirParameters> mkdir_parameters(const HostVolume& volume) {
         const char* end = text.data() + text.size();
         const auto read = std::from_chars(text.data(), end, *value, name == "mode" ? 8 : 10);
         if (read.ec != std::errc() || read.ptr != end || out.mode > 07777)
-            return make_error(Code::InvalidArgument, "parameter {} is {:?}: {} is expected", name, text,
+            return make_error(Code::InvalidArgument, "parameter {} is {:?}, expected {}", name, text,
                               name == "mode" ? "a mode such as \"0755\"" : "a number");
     }
     return out;
@@ -74,15 +74,15 @@ Status validate_volume(const HostVolume& volume) {
     if (name.empty() || name.size() > kVolumeNameMax ||
         std::any_of(name.begin(), name.end(), [](unsigned char c) { return c <= ' ' || c == 0x7f; }))
         return make_error(Code::InvalidArgument,
-                          "the volume's name is {:?}: 1 to {} characters without spaces are expected", name,
+                          "the volume's name is {:?}, expected 1 to {} characters without spaces", name,
                           kVolumeNameMax);
     for (const auto& capability : volume.requested_capabilities()) {
         if (std::ranges::find(kAccessModes, capability.access_mode()) == std::end(kAccessModes))
-            return make_error(Code::InvalidArgument, "access_mode {:?} is unknown: write {}",
+            return make_error(Code::InvalidArgument, "access_mode {:?} is unknown: expected {}",
                               capability.access_mode(), fmt::join(kAccessModes, ", "));
         if (capability.attachment_mode() != "file-system")
             return make_error(Code::InvalidArgument,
-                              "attachment_mode is {:?}: host volumes have \"file-system\"",
+                              "attachment_mode is {:?}, expected \"file-system\" for a host volume",
                               capability.attachment_mode());
     }
     const int64_t most = volume.requested_capacity_max_bytes();
@@ -94,13 +94,12 @@ Status validate_volume(const HostVolume& volume) {
         return parameters ? Status() : Status(parameters.error());
     }
     if (volume.plugin_id().find('/') != std::string::npos)
-        return make_error(Code::InvalidArgument,
-                          "plugin_id is {:?}: the name of a plugin is expected, not a path",
+        return make_error(Code::InvalidArgument, "plugin_id is {:?}, expected a plugin name, not a path",
                           volume.plugin_id());
     if (!volume.plugin_id().empty()) return {};
     if (volume.node_id().empty() || !volume.host_path().starts_with('/'))
         return make_error(Code::InvalidArgument,
-                          "a volume that is registered needs node_id and an absolute host_path");
+                          "registering a volume requires node_id and an absolute host_path");
     return {};
 }
 

@@ -51,14 +51,14 @@ bool is_netns(const std::string& path) {
 }
 
 Status make_netns(const std::string& path) {
-    if (is_netns(path)) return make_error(Code::AlreadyExists, "{} is a network namespace already", path);
+    if (is_netns(path)) return make_error(Code::AlreadyExists, "{} is already a network namespace", path);
     UniqueFd file(::open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
     if (!file) return Error::from_errno(path);
     Status status;
     // Only a thread that ends can leave its namespace behind.
     std::thread([&] {
         if (::unshare(CLONE_NEWNET) != 0)
-            status = Error::from_errno("make a network namespace");
+            status = Error::from_errno("create a network namespace");
         else if (auto up = loopback_up(); !up)
             status = std::move(up);
         else if (::mount("/proc/thread-self/ns/net", path.c_str(), nullptr, MS_BIND, nullptr) != 0)

@@ -49,7 +49,7 @@ std::string error_message_in(const Json& object) {
 Result<Json> successful_output(std::string_view output, std::string_view example) {
     auto json = object_in(output, example);
     if (const auto reported = json ? error_message_in(*json) : ""; !reported.empty())
-        return make_error(Code::FailedPrecondition, "it says: {}", reported);
+        return make_error(Code::FailedPrecondition, "it reported: {}", reported);
     return json;
 }
 

@@ -28,15 +28,16 @@ std::string title(Kind kind, const Call& call, std::string_view operation) {
 }
 
 Error failure_of(const CommandOutput& done, bool holds_secrets) {
-    const auto ended = fmt::format("it ended with exit code {}", done.exit_code);
+    const auto ended = fmt::format("it exited with code {}", done.exit_code);
     if (const auto reported = read_error_message(done.output); !reported.empty())
-        return make_error(Code::FailedPrecondition, "{} and says: {}", ended, reported);
+        return make_error(Code::FailedPrecondition, "{} and reported: {}", ended, reported);
     const auto last = trim(done.error_output);
     if (last.empty()) return Error(Code::FailedPrecondition, ended);
     if (holds_secrets)
         return make_error(
             Code::FailedPrecondition,
-            R"({}; its stderr may hold secrets and is not shown, {{"error": "..."}} on stdout is)", ended);
+            R"({}; its stderr may hold secrets and is not shown; print {{"error": "..."}} on stdout instead)",
+            ended);
     return make_error(Code::FailedPrecondition, "{}; its stderr ends in {:?}", ended,
                       last.substr(last.size() - std::min(last.size(), kStderrShownMax)));
 }
@@ -45,7 +46,7 @@ Error failure_of(const CommandOutput& done, bool holds_secrets) {
 Result<std::string> run_plugin(Kind kind, const Call& call, std::vector<std::string> argv) {
     const auto file = join_path(call.folder, call.plugin);
     if (call.plugin.find_first_of(std::string_view("/\0", 2)) != std::string::npos || !is_program(file))
-        return make_error(Code::NotFound, "there is no executable file of this name in {}", call.folder);
+        return make_error(Code::NotFound, "there is no executable file with this name in {}", call.folder);
     auto variables = call.environment;
     variables[kind == Kind::Secrets ? "CPI_OPERATION" : "DHV_OPERATION"] = argv[0];
     std::vector<std::string> environment;

@@ -61,9 +61,9 @@ TEST_F(OneShot, ErrorsDoNotLeakSecrets) {
         {R"(echo '{"password":"hunter2"}')", R"("result" in its output is missing)"},
         {R"(echo '{"result":{"a":["hunter2"]}}')",
          R"("result.a" in its output is a JSON array; expected a string)"},
-        {R"(echo '{"result":{"a":"hunter2"},"error":"sealed"}')", "it says: sealed"},
-        {R"(echo '{"error":"sealed"}'; exit 2)", "it ended with exit code 2 and says: sealed"},
-        {"echo hunter2; echo hunter2 >&2; exit 3", "it ended with exit code 3; its stderr may hold secrets"},
+        {R"(echo '{"result":{"a":"hunter2"},"error":"sealed"}')", "it reported: sealed"},
+        {R"(echo '{"error":"sealed"}'; exit 2)", "it exited with code 2 and reported: sealed"},
+        {"echo hunter2; echo hunter2 >&2; exit 3", "it exited with code 3; its stderr may hold secrets"},
         {"head -c 2000000 /dev/zero", "it printed 1048576 bytes or more"}};
     for (const auto& [script, wanted] : cases) {
         const auto error = error_of(fetch_secret(plugin(script), "x"));
@@ -75,11 +75,11 @@ TEST_F(OneShot, ErrorsDoNotLeakSecrets) {
 TEST_F(OneShot, TerminatesHungPlugin) {
     auto call = plugin("exec sleep 600");
     call.timeout_ns = 50 * kMillisecond;
-    EXPECT_NE(error_of(fetch_secret(call, "x")).find("no end after 50ms"), std::string::npos);
+    EXPECT_NE(error_of(fetch_secret(call, "x")).find("timed out after 50ms"), std::string::npos);
 
     call = plugin(R"(trap 'echo > "$0.told"; exit 1' TERM; echo > "$0.runs"; while :; do sleep 0.05; done)");
     call.given_up = [&] { return path_exists(folder_ + "/p.runs"); };
-    EXPECT_NE(error_of(fetch_secret(call, "x")).find("given up"), std::string::npos);
+    EXPECT_NE(error_of(fetch_secret(call, "x")).find(": cancelled"), std::string::npos);
     EXPECT_TRUE(path_exists(folder_ + "/p.told"));
 }
 
@@ -94,7 +94,7 @@ TEST_F(OneShot, AVolumeHasAPathAndASize) {
         EXPECT_FALSE(read_created_volume(wrong)) << wrong;
     EXPECT_TRUE(delete_volume(plugin("echo anything")));
     EXPECT_EQ(error_of(delete_volume(plugin("echo busy >&2; exit 1"))),
-              R"(host volume plugin "p", delete: it ended with exit code 1; its stderr ends in "busy")");
+              R"(host volume plugin "p", delete: it exited with code 1; its stderr ends in "busy")");
 }
 
 }  // namespace

@@ -340,7 +340,7 @@ Status ClusterTls::authenticate(const grpc::ServerContextBase& call, AllowedPeer
     Names names;
     for (const auto& name : context->FindPropertyValues(kName)) names.emplace_back(name.data(), name.size());
     if (names.empty() && accepts_plaintext()) return {};
-    if (names.empty()) return refuse("the call came without TLS, which this server requires (tls.rpc)");
+    if (names.empty()) return refuse("the call was made without TLS, which this server requires (tls.rpc)");
     DROVER_CHECK(check(certificate_of(call)));
     const auto server = role("server", region_), client = role("client", region_);
     if (!checks_names_ || has(names, server)) return {};
@@ -352,7 +352,7 @@ Status ClusterTls::authenticate(const grpc::ServerContextBase& call, AllowedPeer
     });
     if (elsewhere) return {};
     if (allowed == AllowedPeers::Federation)
-        return refuse(fmt::format("the certificate is for {}; expected that of a server", shown(names)));
+        return refuse(fmt::format("the certificate is for {}; expected a server certificate", shown(names)));
     if (has(names, client)) return {};
     return refuse(fmt::format("the certificate is for {}; expected {} or {}", shown(names), client, server));
 }

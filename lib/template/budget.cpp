@@ -33,7 +33,7 @@ void require_budget(uint64_t count, uint64_t bytes_each) {
     Budget& budget = *thread_budget;
     budget.exhausted |= count > budget.bytes_left / bytes_each;
     if (budget.exhausted)
-        throw Failure{fmt::format("the template does too much: the limit is {} steps or {} MB of data",
+        throw Failure{fmt::format("the template is too expensive: the limit is {} steps or {} MB of data",
                                   kStepsMax, kBudgetBytes / 1'000'000)};
     budget.bytes_since_clock += std::max(count, kBytesPerTick);
     if (budget.bytes_since_clock >= kBytesPerClockRead) check_time();

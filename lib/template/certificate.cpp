@@ -78,7 +78,7 @@ void extend(X509* certificate, X509* issuer, int kind, const std::string& value)
     X509V3_set_ctx(&context, issuer, certificate, nullptr, nullptr, 0);
     const std::unique_ptr<X509_EXTENSION, Deleter<X509_EXTENSION_free>> extension(
         X509V3_EXT_conf_nid(nullptr, &context, kind, value.c_str()));
-    check(extension && X509_add_ext(certificate, extension.get(), -1), "make an extension of: " + value);
+    check(extension && X509_add_ext(certificate, extension.get(), -1), "create the extension: " + value);
 }
 
 // Builds the subjectAltName value. Rejects separators, which could inject further entries.
@@ -86,7 +86,7 @@ std::string names_of(const CertificateRequest& request) {
     std::string out;
     auto add = [&](std::string_view kind, const std::string& name, std::string_view wrong) {
         if (name.empty() || name.find_first_of(wrong) != name.npos)
-            throw Failure{fmt::format("not a name for a certificate: \"{}\"", name)};
+            throw Failure{fmt::format("invalid certificate name: \"{}\"", name)};
         out += fmt::format("{}{}:{}", out.empty() ? "" : ",", kind, name);
     };
     for (const auto& ip : request.ips) add("IP", ip, ",;\n");
@@ -107,18 +107,18 @@ std::string new_private_key(const std::string& kind) {
     else
         throw Failure{"Unknown type " + kind};
     const Key key(made);
-    check(key != nullptr, "make a key");
+    check(key != nullptr, "generate a key");
     return pem_of(key);
 }
 
 Certificate new_certificate(const CertificateRequest& request, const Certificate* issuer) {
     const auto key = request.key.empty() ? Key(EVP_RSA_gen(2048)) : read_key(request.key);
-    check(key != nullptr, "make a key");
+    check(key != nullptr, "generate a key");
     const X509Ptr out(X509_new());
     const auto parent = issuer ? read_certificate(issuer->certificate) : X509Ptr();
     const auto parent_key = issuer ? read_key(issuer->key) : Key();
     unsigned char serial[16];
-    check(out && RAND_bytes(serial, sizeof serial) == 1, "make a certificate");
+    check(out && RAND_bytes(serial, sizeof serial) == 1, "create a certificate");
     serial[0] &= 0x7F;
     const std::unique_ptr<BIGNUM, Deleter<BN_free>> number(BN_bin2bn(serial, sizeof serial, nullptr));
     BN_to_ASN1_INTEGER(number.get(), X509_get_serialNumber(out.get()));

@@ -52,7 +52,8 @@ Value execute_template(Call& c) {
 }
 
 Value refused(Call&) {
-    throw Failure{"is not available: templates start no programs and write no files but their own"};
+    throw Failure{
+        "is not available: templates cannot run programs or write files other than their destination"};
 }
 
 // ---- `scratch`, a key-value store that templates can modify

@@ -43,9 +43,9 @@ void expect_refused(std::string text, const std::string& why) {
 }
 
 TEST_F(HostileTemplates, LoopsEnd) {
-    expect_refused("{{ range 1000000000 }}{{ end }}", "does too much");
-    expect_refused("{{ range 5000 }}{{ range 5000 }}x{{ end }}{{ end }}", "does too much");
-    expect_refused("{{ range loop 1000000000000 }}{{ end }}", "does too much");
+    expect_refused("{{ range 1000000000 }}{{ end }}", "is too expensive");
+    expect_refused("{{ range 5000 }}{{ range 5000 }}x{{ end }}{{ end }}", "is too expensive");
+    expect_refused("{{ range loop 1000000000000 }}{{ end }}", "is too expensive");
     expect_refused("{{ define \"a\" }}{{ template \"a\" }}{{ end }}{{ template \"a\" }}",
                    "exceeded maximum depth");
     expect_refused("{{ define \"a\" }}{{ executeTemplate \"a\" }}{{ end }}{{ template \"a\" }}",
@@ -59,10 +59,11 @@ TEST_F(HostileTemplates, TimeIsBounded) {
 }
 
 TEST_F(HostileTemplates, MemoryIsBounded) {
-    expect_refused("{{ $x := \"12345678\" }}{{ range 100 }}{{ $x = print $x $x }}{{ end }}", "does too much");
+    expect_refused("{{ $x := \"12345678\" }}{{ range 100 }}{{ $x = print $x $x }}{{ end }}",
+                   "is too expensive");
     expect_refused(
         "{{ $x := split \"\" \"12345678\" }}{{ range 100 }}{{ $x = split \"\" (print $x $x) }}{{ end }}",
-        "does too much");
+        "is too expensive");
     expect_refused(
         "{{ printf \"%1000000d%1000000d\" 1 2 | len }}{{ range 1000 }}{{ printf \"%999999d\" 1 }}{{ end }}",
         "longer than 16 MiB");
@@ -86,7 +87,7 @@ const std::string kNearlySpent = R"(
 void expect_over_budget(const std::string& action, const std::string& function) {
     SCOPED_TRACE(action.substr(0, 100));
     expect_refused(kNearlySpent + "{{ " + action + " }}",
-                   function + ": the template does too much: the limit is 4000000 steps or 256 MB");
+                   function + ": the template is too expensive: the limit is 4000000 steps or 256 MB");
 }
 
 TEST_F(HostileTemplates, FunctionsStopBeforeTheyMultiplyTheirArguments) {
@@ -115,7 +116,7 @@ TEST_F(HostileTemplates, EveryCopyIsCharged) {
         expect_over_budget("range 100 }}{{ $copy := " + function + " $map }}{{ end", function);
     expect_refused(kNearlySpent + R"({{ define "a" }}{{ . }}{{ . }}{{ executeTemplate "a" . }}{{ end }})"
                                   R"({{ template "a" $s }})",
-                   "does too much");
+                   "is too expensive");
 }
 
 TEST_F(HostileTemplates, NoFunctionHidesOrRenewsTheBudget) {
@@ -164,10 +165,10 @@ TEST_F(HostileTemplates, ALargeProxyConfigurationFits) {
 }
 
 TEST_F(HostileTemplates, RejectsCyclicMaps) {
-    expect_refused("{{ scratch.Set \"s\" scratch }}", "a map cannot be put into itself");
+    expect_refused("{{ scratch.Set \"s\" scratch }}", "a map cannot contain itself");
     expect_refused(
         "{{ scratch.MapSet \"m\" \"a\" 1 }}{{ $m := scratch.Get \"m\" }}{{ scratch.MapSet \"m\" \"b\" $m }}",
-        "a map cannot be put into itself");
+        "a map cannot contain itself");
 }
 
 TEST_F(HostileTemplates, DeepNestingDoesNotOverflowStack) {

@@ -33,7 +33,7 @@ bool reaches(const Value& from, const void* map) {
 
 void put(const Value& map, const Value& key, Value value) {
     if (map.is_nil()) throw Failure{"assignment to entry in nil map"};
-    if (reaches(value, map.identity())) throw Failure{"a map cannot be put into itself"};
+    if (reaches(value, map.identity())) throw Failure{"a map cannot contain itself"};
     if (!map.entries().contains(key)) spend(kStepsPerEntry);
     map.mutable_entries().insert_or_assign(key, std::move(value));
 }

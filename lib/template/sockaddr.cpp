@@ -145,7 +145,7 @@ bool rfc_fits(const Value& address, const std::string& number) {
     if (number == "4193") return within(ip, "fc00::/7");
     if (number == "6598") return within(ip, "100.64.0.0/10");
     if (number == "6890") return is_private(ip);
-    throw Failure{fmt::format("unsupported RFC: {}: known are 1918, 4193, 6598 and 6890", number)};
+    throw Failure{fmt::format("unsupported RFC: {}: expected 1918, 4193, 6598 or 6890", number)};
 }
 
 template <bool kInclude>
@@ -183,7 +183,7 @@ Value filtered(Call& c) {
         };
     else
         throw Failure{
-            fmt::format("invalid {} selector {}: known are address, flags, name, network, rfc, size and type",
+            fmt::format("invalid {} selector {}: expected address, flags, name, network, rfc, size or type",
                         kInclude ? "include" : "exclude", go_quoted(c.text(0)))};
     return only(addresses_in(c[2]), [&](const Value& address) { return fits(address) == kInclude; });
 }

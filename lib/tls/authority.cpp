@@ -157,7 +157,7 @@ Result<std::string> fingerprint(std::string_view pem) {
 
 Result<Authority> Authority::create(const AuthorityOptions& options) {
     KeyPtr key(EVP_EC_gen("P-256"));
-    if (!key) return failed("make a key");
+    if (!key) return failed("generate a key");
     auto made = begin(key.get(), -kBackdateSeconds, options.days * kDayS);
     if (options.valid_from_epoch) ASN1_TIME_set(X509_getm_notBefore(made.get()), 0);
     for (const auto& [field, value] : options.subject) DROVER_CHECK(name(made.get(), field, value));
@@ -194,7 +194,7 @@ Certificate Authority::pems() const {
 Result<Certificate> Authority::issue(const std::string& common_name, const std::vector<std::string>& hosts,
                                      int days) const {
     const KeyPtr key(EVP_EC_gen("P-256"));
-    if (!key) return failed("make a key");
+    if (!key) return failed("generate a key");
     // Negative `days` give an expired certificate, for tests.
     auto made = begin(key.get(), std::min(days, 0) * kDayS - kBackdateSeconds, days * kDayS);
     DROVER_CHECK(sign_leaf(made, common_name, hosts));

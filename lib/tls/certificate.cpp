@@ -183,7 +183,7 @@ std::string describe(int error, x509_st* certificate, int depth) {
             return fmt::format("the certificate{} expired on {}", whose,
                                format_rfc3339(time_of(X509_get0_notAfter(certificate))));
         case X509_V_ERR_CERT_NOT_YET_VALID:
-            return fmt::format("the certificate{} is valid only from {} on", whose,
+            return fmt::format("the certificate{} is not valid until {}", whose,
                                format_rfc3339(time_of(X509_get0_notBefore(certificate))));
         case X509_V_ERR_HOSTNAME_MISMATCH:
         case X509_V_ERR_IP_ADDRESS_MISMATCH:

@@ -67,7 +67,7 @@ Result<std::shared_ptr<const Identity::Loaded>> Identity::Loaded::parse(Pems giv
     DROVER_TRY(const auto key, read_key(read->pems.key).context("key_file " + files.key));
     if (X509_check_private_key(own.front().get(), key.get()) != 1) {
         ERR_clear_error();
-        return make_error(Code::InvalidArgument, "key_file {}: it is not the key of the certificate in {}",
+        return make_error(Code::InvalidArgument, "key_file {} does not match the certificate in {}",
                           files.key, files.certificate);
     }
     if (const auto info = certificate_info(own.front().get());

@@ -65,8 +65,7 @@ TEST_F(IdentityTest, ARefusalNamesTheCertificateAndWhatWasExpected) {
 
 TEST_F(IdentityTest, RejectsInvalidFiles) {
     write("key", ca_.issue("other", {"a"}, 1)->key_pem);
-    EXPECT_EQ(error(),
-              "key_file " + dir_ + "/key: it is not the key of the certificate in " + dir_ + "/cert");
+    EXPECT_EQ(error(), "key_file " + dir_ + "/key does not match the certificate in " + dir_ + "/cert");
     write(*authority("Their CA").issue("server.global.nomad", {"a"}, 1));
     EXPECT_EQ(error().find("cert_file " + dir_ +
                            "/cert: server.global.nomad: the certificate was signed by an unknown"),

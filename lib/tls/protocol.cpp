@@ -45,7 +45,7 @@ Result<Protocol> protocol_of(std::string_view min_version, std::string_view ciph
         if (suite == kSuites.end()) {
             std::string known;
             for (const auto& one : kSuites) known += fmt::format("{}{}", known.empty() ? "" : ", ", one.name);
-            return make_error(Code::InvalidArgument, "tls_cipher_suites has \"{}\" (expected some of {})",
+            return make_error(Code::InvalidArgument, "tls_cipher_suites has \"{}\" (expected any of {})",
                               name, known);
         }
         out.ciphers += fmt::format("{}{}", out.ciphers.empty() ? "" : ":", suite->openssl);

@@ -29,8 +29,8 @@ TEST(TlsProtocol, RejectsUnsupportedSettings) {
     EXPECT_EQ(protocol_of("tls11", "").error().message(),
               "tls_min_version is \"tls11\" (expected tls12 or tls13: older versions are not supported)");
     const auto weak = protocol_of("tls12", "TLS_RSA_WITH_AES_128_CBC_SHA").error().message();
-    EXPECT_EQ(
-        weak.find("tls_cipher_suites has \"TLS_RSA_WITH_AES_128_CBC_SHA\" (expected some of TLS_ECDHE_"), 0u)
+    EXPECT_EQ(weak.find("tls_cipher_suites has \"TLS_RSA_WITH_AES_128_CBC_SHA\" (expected any of TLS_ECDHE_"),
+              0u)
         << weak;
 }
 

@@ -164,7 +164,7 @@ TEST_F(ClusterTlsTest, OnlyServersMayReadDeploymentProgress) {
     start("server.global.nomad");
     const std::string progress = "/drover.cluster.Rollouts/Progress";
     EXPECT_EQ(call_as("client.global.nomad", progress).error_message(),
-              "the certificate is for client.global.nomad, localhost; expected that of a server");
+              "the certificate is for client.global.nomad, localhost; expected a server certificate");
     EXPECT_NE(call_as("server.eu.nomad", progress).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
@@ -198,7 +198,7 @@ TEST_F(ClusterTlsTest, RejectsUntrustedAndExpiredCertificates) {
 TEST_F(ClusterTlsTest, ReportsATlsMismatch) {
     start("server.global.nomad");
     EXPECT_EQ(ask("client.global.nomad", false),
-              "it refuses this agent: the call came without TLS, which this server requires (tls.rpc)");
+              "it refuses this agent: the call was made without TLS, which this server requires (tls.rpc)");
     EXPECT_FALSE(call(grpc::InsecureChannelCredentials(), kRaft).ok());
     server_.reset();
     start("server.global.nomad", [](auto& config) { config.clear_tls(); });

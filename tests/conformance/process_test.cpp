@@ -101,7 +101,8 @@ TEST_P(RawExecTest, JoinsTheJobsCgroup) {
         EXPECT_FALSE(started);
         return started ? "" : started.error().message();
     };
-    EXPECT_NE(refusal({{"gpu", "a"}}).find("cgroup_v1_override: cgroup controller \"gpu\": is not mounted, there are "),
+    EXPECT_NE(refusal({{"gpu", "a"}})
+                  .find("cgroup_v1_override: cgroup controller \"gpu\" is not mounted (mounted: "),
               std::string::npos);
     EXPECT_NE(refusal({{"cpu", "a/../../b"}}).find("the part \"..\" is not allowed"), std::string::npos);
     EXPECT_NE(refusal({{"cpu", "/"}}).find("cgroup_v1_override: cpu: expected a path, found \"/\""), std::string::npos);

@@ -78,12 +78,12 @@ class Login(unittest.TestCase):
         self.refused("nonsense", 401, "JWT")
         self.refused(provider.token(team="web", aud="others"), 401, "others")
         self.refused(provider.token(team="web", exp=int(time.time()) - 100), 401, "expired")
-        self.refused(provider.token(team="web", iat=int(time.time()) + 1000), 401, "clocks")
+        self.refused(provider.token(team="web", iat=int(time.time()) + 1000), 401, "clock skew")
 
         # An unknown key ID refreshes the JWKS. Cached keys keep working while the issuer is unreachable.
         provider.key = type(provider.key)()
         wait_for("the new key is known", lambda: self.login(provider.token(**claims)).returncode == 0)
-        self.refused(good, 401, "not known")
+        self.refused(good, 401, "which is unknown")
         provider.close()
         self.assertEqual(self.login(provider.token(**claims)).returncode, 0)
         wait_for("an unknown key is an outage", lambda: "502" in self.login(good).stderr)

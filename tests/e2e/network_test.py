@@ -390,7 +390,7 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
         self.assertEqual(self.agent.find_processes("^sleep 3604"), hanging)
         self.agent.delete("/v1/job/other?purge=true")
         self.agent.wait_status("net", "failed", seconds=60)  # the plugin has half of that
-        self.assertRegex(self.failure(), r'CNI network "hangs": plugin "hangs": .*/hangs: no end after 30s')
+        self.assertRegex(self.failure(), r'CNI network "hangs": plugin "hangs": .*/hangs: timed out after 30s')
         self.assertEqual(self.agent.find_processes("sleep 3604|/hangs"), [])
         with open(os.path.join(OWN, "hangs.log")) as f:
             self.assertEqual(f.read().split()[:2], ["ADD", "DEL"])

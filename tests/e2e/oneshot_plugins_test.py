@@ -94,7 +94,7 @@ class Secrets(WithPlugins):
             self.submit(path)
         self.submit("db", "preload", LD_PRELOAD="/none.so")
         self.assertIn('secrets plugin "safe", fetch: it printed 8 bytes that are not JSON', self.failure("plain"))
-        self.assertIn("it says: [redacted] does not fit", self.failure("locked"))
+        self.assertIn("it reported: [redacted] does not fit", self.failure("locked"))
         self.assertIn('"LD_PRELOAD"', self.failure("preload"))
         pid = wait_for("the slow one", lambda: content(plugin + ".pid").strip())
         agent.cli("job", "stop", "-detach", "slow")
@@ -128,7 +128,7 @@ class Volumes(WithPlugins):
     def test_a_volume_is_made_grows_and_is_removed(self) -> None:
         self.assertIn('1 without the plugin "other"', self.create(plugin="other", ok=False))
         self.set_flag("fail")
-        self.assertIn('plugin "disk", create: it ended with exit code 1 and says: no disk', self.create(ok=False))
+        self.assertIn('plugin "disk", create: it exited with code 1 and reported: no disk', self.create(ok=False))
         os.remove(self.plugin + ".fail")
         self.create("-id", self.volume("unavailable")["ID"])
         made, root = self.volume("ready"), self.agent.data_dir + "/host_volumes"

@@ -52,7 +52,7 @@ class Tls(unittest.TestCase):
             # A reload with a mismatched key is rejected and logged.
             shutil.copy(f"{folder}/new/global-server-nomad.pem", f"{follower.dir}/cert.pem")
             follower.process.send_signal(signal.SIGHUP)
-            wait_for("the wrong key is noticed", lambda: "it is not the key of the certificate" in follower.log())
+            wait_for("the wrong key is noticed", lambda: "does not match the certificate" in follower.log())
             for agent, role in [(server, "server") for server in servers] + [(client, "client")]:
                 configure(agent, f"{folder}/new", role)
                 agent.process.send_signal(signal.SIGHUP)

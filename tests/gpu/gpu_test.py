@@ -222,7 +222,7 @@ class EightH200(Machines):
         self.assertIn('is in MiB, which cannot be compared with "16 GHz"', done.stdout + done.stderr)
         text = text.replace('"nvidia/gpu" {', '"gpu" {\nmemory = 10')
         done = agent.cli("job", "validate", agent.job_file(text), ok=False)
-        self.assertIn('memory is "10": write a size with its unit', done.stderr)
+        self.assertIn('memory is "10", expected a size with a unit', done.stderr)
 
 
 class PciRules(unittest.TestCase):

@@ -138,7 +138,7 @@ TEST_F(Dispatch, RejectsAScheduleThatNeverFires) {
     const auto error = [&] {
         return ask<JobValidateResponse>(server_->port(), "Job.Validate", validate).error();
     };
-    EXPECT_NE(error().find("no year has such a day"), std::string::npos) << error();
+    EXPECT_NE(error().find("the date does not exist in any year"), std::string::npos) << error();
     job.mutable_periodic()->set_specs(0, "0 0 1 1 * 2020");
     EXPECT_NE(error().find("are over"), std::string::npos) << error();
     job.mutable_periodic()->add_specs("@daily");

@@ -146,8 +146,8 @@ Error Decoder::wrong(std::string_view expected, std::string_view found) {
 
 Status Decoder::take(size_t bytes) {
     if (bytes > bytes_left_)
-        return make_error(Code::InvalidArgument,
-                          "{}: too many items for one JSON text, most of them nearly empty", where());
+        return make_error(Code::InvalidArgument, "{}: the JSON document has too many items for its size",
+                          where());
     bytes_left_ -= bytes;
     return {};
 }
