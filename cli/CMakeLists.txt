@@ -24,8 +24,10 @@ drover_room(NAME cli PCH FULL
     framework/command.cpp
     framework/complete.cpp
     framework/completion_scripts.cpp
+    framework/error_text.cpp
     framework/flags.cpp
     framework/man_pages.cpp
+    framework/node_lookup.cpp
     framework/spec_file.cpp
     framework/support.cpp
     job/deployment_commands.cpp
@@ -204,7 +206,8 @@ endif()
 
 drover_test(NAME cli_exec_terminal PCH FULL SRCS framework/exec_terminal_test.cpp testing/main.cpp DEPS cli)
 drover_test(NAME cli_flags PCH FULL SRCS flags_test.cpp testing/main.cpp DEPS cli)
-drover_test(NAME cli_status PCH FULL SRCS job/follow_test.cpp status_test.cpp testing/main.cpp DEPS cli api)
+drover_test(NAME cli_status PCH FULL SRCS framework/error_text_test.cpp framework/node_lookup_test.cpp job/follow_test.cpp
+  status_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_submit PCH FULL SRCS submit/submit_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_golden PCH FULL LABEL golden SRCS golden_test.cpp output_golden_test.cpp reference_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_var PCH FULL SRCS var/var_test.cpp testing/main.cpp DEPS cli api server-lite)

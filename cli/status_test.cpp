@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "cli/output/show.h"
 #include "cli/testing/fake_agent.h"
+#include "proto/cluster/scaling.pb.h"
 
 namespace drover::cli {
 namespace {
@@ -97,6 +98,16 @@ TEST_F(StatusTest, AnAllocationsVolumesAndStaticPorts) {
     const auto text = output({"alloc", "status", kId});
     shows(text, "\nLabel  Dynamic  Address\n*http  yes      10.0.0.1:80\n");
     shows(text, "\n\nHost Volumes:\nID     Read Only\nfiles  false\n\nTask Events:\n");
+}
+
+TEST_F(StatusTest, ScalingOrRevertingWithoutAnEvaluationIsConfirmed) {
+    cluster::JobListResponse list;
+    list.add_jobs()->set_id("nightly");
+    answer<cluster::ListRequest>("Job.List", list);
+    answer<cluster::JobScaleRequest>("Scaling.Scale", cluster::JobRegisterResponse());
+    answer<cluster::JobRevertRequest>("Job.Revert", cluster::JobRegisterResponse());
+    shows(output({"job", "scale", "nightly", "g", "2"}), "Scaled group \"g\" of job \"nightly\" to 2.");
+    EXPECT_EQ(output({"job", "revert", "nightly", "1"}), "Reverted job \"nightly\" to version 1\n");
 }
 
 TEST_F(StatusTest, AJobsNextRescheduleOfEachGroup) {

@@ -7,6 +7,7 @@
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "cli/framework/error_text.h"
 #include "cli/framework/exec_terminal.h"
 #include "cli/framework/flags.h"
 #include "cli/framework/support.h"
@@ -18,6 +19,11 @@ namespace {
 bool env_set(const char* name) {
     const char* value = std::getenv(name);
     return value && *value;
+}
+
+void print_problem(const Streams& streams, std::string_view text, const char* colour) {
+    const auto shown = streams.err_is_terminal ? error_for_terminal(text) : std::string(text);
+    streams.err(for_terminal(streams.err_colour ? paint(shown, colour) : shown) + "\n");
 }
 
 bool is_group(const Command& command) {
@@ -146,11 +152,11 @@ void Streams::data_line(std::string_view text) const {
 }
 
 void Streams::error_line(std::string_view text) const {
-    err(for_terminal(err_colour ? paint(text, "0;31") : std::string(text)) + "\n");
+    print_problem(*this, text, "0;31");
 }
 
 void Streams::warn_line(std::string_view text) const {
-    err(for_terminal(err_colour ? paint(text, "0;33") : std::string(text)) + "\n");
+    print_problem(*this, text, "0;33");
 }
 
 std::string Streams::bold(std::string_view text) const {

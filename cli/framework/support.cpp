@@ -199,23 +199,6 @@ std::optional<std::string> resolve_eval(Invocation& in, api::Client& client, con
     return std::nullopt;
 }
 
-std::optional<std::string> resolve_node(Invocation& in, api::Client& client, const std::string& text) {
-    auto nodes = find_by_id<model::NodeListStub>(in, client, "/v1/nodes", text, "Error querying node info");
-    if (!nodes) return std::nullopt;
-    if (nodes->size() == 1) return nodes->front().id();
-    if (nodes->empty()) {
-        fail(in, "No node(s) with prefix {} found", quoted(text));
-        return std::nullopt;
-    }
-    std::vector<Row> rows = {{"ID", "Node Pool", "DC", "Name", "Class", "Drain", "Eligibility", "Status"}};
-    for (const auto& node : *nodes)
-        rows.push_back({limit_id(node.id(), kFullId), node.node_pool(), node.datacenter(), node.name(),
-                        node.node_class(), node.drain() ? "true" : "false", node.scheduling_eligibility(),
-                        node.status()});
-    fail(in, "Prefix {} matched multiple nodes\n\n{}", quoted(text), table(rows));
-    return std::nullopt;
-}
-
 std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const std::string& prefix,
                                    std::string_view lead) {
     auto jobs = get_list<model::JobListStub>(client, "/v1/jobs", {{"prefix", prefix}});

@@ -64,6 +64,10 @@ int job_scale(Invocation& in) {
                                           {{"namespace", name->namespace_name}});
     if (!sent) return fail(in, "Error submitting scaling request: {}", sent.error().message());
     print_warnings(in, response.warnings());
+    // Periodic and parameterized jobs get no evaluation.
+    if (response.eval_id().empty())
+        in.io.line(fmt::format("Scaled group {} of job {} to {}. The count applies to future child jobs.",
+                               quoted(group), quoted(name->id), *count));
     return follow(in, *client, response.eval_id());
 }
 

@@ -93,6 +93,8 @@ int job_revert(Invocation& in) {
                                     {{"namespace", name->namespace_name}});
     if (!sent) return fail(in, "Error reverting job: {}", sent.error().message());
     print_warnings(in, response.warnings());
+    if (response.eval_id().empty())
+        in.io.line(fmt::format("Reverted job {} to version {}", quoted(name->id), *version));
     return follow(in, *client, response.eval_id());
 }
 

@@ -2,18 +2,13 @@
 #include "cli/job/plain_error.h"
 
 #include "base/strings.h"
+#include "cli/framework/error_text.h"
 
 namespace drover::cli {
 
 std::string plain_error(const Error& error, std::string_view capability) {
-    std::string_view text = error.message();
-    const bool responded = text.starts_with("Unexpected response code: ") && text.ends_with(')');
-    if (responded) {
-        text.remove_prefix(text.find('(') + 1);
-        text.remove_suffix(1);
-    }
-    if (const size_t at = text.find(" desc = "); text.starts_with("rpc error: ") && at != std::string::npos)
-        text.remove_prefix(at + std::string_view(" desc = ").size());
+    const std::string text = without_status(error.message());
+    const bool responded = error.message().starts_with("Unexpected response code: ");
     if (text == "Permission denied")
         return fmt::format(
             "Permission denied: this needs a token with the capability {} in the namespace. Check "

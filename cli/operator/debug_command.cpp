@@ -14,6 +14,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/version.h"
+#include "cli/framework/node_lookup.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/operator/debug_redact.h"
@@ -90,11 +91,10 @@ class DebugReport {
         if (in_.given("node-id") && in_.text("node-id") != "all") {
             std::set<std::string> ids;
             for (const auto& prefix : comma_list(in_, "node-id")) {
-                const auto matches = [&](const auto& node) { return id_begins_with(node.id(), prefix); };
-                if (std::ranges::none_of(nodes, matches))
+                const auto matches = matching_nodes(nodes, prefix);
+                if (matches.empty())
                     return make_error(Code::NotFound, "no node with prefix {:?} found", prefix);
-                for (const auto& node : nodes)
-                    if (matches(node)) ids.insert(node.id());
+                for (const auto& node : matches) ids.insert(node.id());
             }
             std::erase_if(nodes, [&](const auto& node) { return !ids.contains(node.id()); });
         }
@@ -333,7 +333,8 @@ std::vector<Command> debug_commands() {
               {"error-texts", kBool, "Keep error messages and task events, which may contain secrets."},
               {"interval", kDuration, "The time between snapshots of the cluster during -duration.", "30s"},
               {"server-id", kText, "Also record these servers: names separated by commas, leader or all."},
-              {"node-id", kText, "Collect and record these nodes: ID prefixes separated by commas, or all."},
+              {"node-id", kText,
+               "Collect and record these nodes: names or ID prefixes separated by commas, or all."},
               {"node-class", kText, "Collect and record the nodes of this class."},
               {"log-include-location", kBool, "Add the source file and line to each log line.", "true"},
               {"log-file-export", kBool, "Add each recorded agent's log file."},

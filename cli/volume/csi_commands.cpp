@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/strings.h"
+#include "cli/framework/node_lookup.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/show.h"
@@ -302,6 +303,10 @@ int volume_detach(Invocation& in) {
     std::vector<std::string> nodes;
     for (const auto& [node, state] : volume.attached_to())
         if (id_begins_with(node, in.args[1])) nodes.push_back(node);
+    if (nodes.empty())
+        if (const auto named = nodes_named(*client, in.args[1]))
+            for (const auto& node : *named)
+                if (volume.attached_to().contains(node.id())) nodes.push_back(node.id());
     if (nodes.size() != 1)
         return fail(
             in,
