@@ -103,8 +103,9 @@ TEST(Flags, ErrorsAreGos) {
     EXPECT_EQ(text({"-vrebose"}), "flag provided but not defined: -vrebose. Did you mean -verbose?");
     EXPECT_EQ(text({"-adress=x"}), "flag provided but not defined: -adress. Did you mean -address?");
     EXPECT_EQ(text({"-n"}), "flag needs an argument: -n");
-    EXPECT_EQ(text({"-n", "x"}), "invalid value \"x\" for flag -n: parse error");
-    EXPECT_EQ(text({"-verbose=maybe"}), "invalid boolean value \"maybe\" for -verbose: parse error");
+    EXPECT_EQ(text({"-n", "x"}), "invalid value \"x\" for flag -n: expected an integer");
+    EXPECT_EQ(text({"-verbose=maybe"}),
+              "invalid boolean value \"maybe\" for -verbose: expected true or false");
     EXPECT_EQ(text({"---x"}), "bad flag syntax: ---x");
     EXPECT_EQ(text({"-=x"}), "bad flag syntax: -=x");
 }
@@ -159,7 +160,7 @@ TEST(Ids, ArePrefixesOfAnyLengthAndSpelling) {
     EXPECT_EQ(id_query(p.in, "C91"), "c9");
     EXPECT_EQ(id_query(p.in, "c91e127f-c"), "c91e127f-");
     EXPECT_EQ(id_query(p.in, "c-"), std::nullopt);
-    EXPECT_EQ(p.console.err, "At least two characters of an id are needed, found \"c-\"\n");
+    EXPECT_EQ(p.console.err, "An ID prefix must have at least two characters, found \"c-\"\n");
     EXPECT_TRUE(id_begins_with("c91e127f-c5d1", "C91"));
     EXPECT_TRUE(id_begins_with("c91e127f-c5d1", "c91e127fc"));
     EXPECT_FALSE(id_begins_with("c91e127f-c5d1", "c9f"));

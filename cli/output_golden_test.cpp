@@ -147,7 +147,7 @@ TEST_F(JobVariables, AWrongOneIsNamedWithItsSource) {
         return console.err;
     };
     shows(fails({"-var", "woh=1"}), {"Did you mean \"who\"?"});
-    shows(fails({"-var", "who"}), {"\"name=value\" is expected"});
+    shows(fails({"-var", "who"}), {"expected -var \"name=value\""});
     shows(fails({"-var", "more=7"}), {"value for var.more from arguments"});
     shows(fails({"-var-file", folder_ + "/wrong.hcl"}), {"wrong.hcl:1,1-4"});
     shows(fails({"-var-file", folder_ + "/none.hcl"}), {"none.hcl"});
@@ -182,7 +182,7 @@ TEST_F(JobVariables, AJobFileInJsonHasThemToo) {
     // -json is for the JSON of the HTTP API, where this names no job.
     testing::Console console;
     EXPECT_EQ(run_command_line({"job", "run", "-output", "-json", path}, console.streams), 1);
-    shows(console.err, {"without -json"});
+    shows(console.err, {"omit -json"});
 }
 
 }  // namespace

@@ -165,8 +165,8 @@ TEST(PlacementFailures, TellWhatWasAskedForAndWhatTheNodesHave) {
     port.add_found("taken by job web");
     EXPECT_EQ(metrics_text(metrics, false, ""),
               "* Dimension \"memory\" exhausted on 4 nodes\n"
-              "* memory: 512 MB asked, 310 MB free on the best of 4 nodes\n"
-              "* device gpu: 2 asked, 0 free on 1 node\n"
+              "* memory: 512 MB requested, 310 MB free on the best of 4 nodes\n"
+              "* device gpu: 2 requested, 0 free on 1 node\n"
               "* ${attr.kernel.name} = plan9: found linux, darwin\n"
               "* port 80: taken by job web");
 }

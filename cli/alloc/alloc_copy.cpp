@@ -56,7 +56,7 @@ class Uploader {
             else if (S_ISREG(file_stat.st_mode))
                 DROVER_CHECK(file(from, to).context(name));
             else
-                in_.io.warn_line(fmt::format("Left out {}: neither a file nor a directory", quoted(from)));
+                in_.io.warn_line(fmt::format("Skipped {}: not a regular file or a directory", quoted(from)));
         }
         return {};
     }

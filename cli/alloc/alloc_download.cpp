@@ -41,7 +41,7 @@ class Downloader {
         if (!out) return Error::from_errno(fmt::format("create {}", quoted(name)));
         auto status = content(source, info.size(), out.get());
         if (status && ::renameat(dir_fd, temporary.c_str(), dir_fd, name.c_str()) != 0)
-            status = Error::from_errno(fmt::format("put {} in place", quoted(name)));
+            status = Error::from_errno(fmt::format("rename the download to {}", quoted(name)));
         if (!status) ::unlinkat(dir_fd, temporary.c_str(), 0);
         return status;
     }
@@ -53,25 +53,25 @@ class Downloader {
         DROVER_TRY(const auto entries,
                    get_list<model::AllocFileInfo>(client_, route("ls"), {{"path", source}}));
         if (::mkdirat(dir_fd, name.c_str(), 0777) != 0 && errno != EEXIST)
-            return Error::from_errno(fmt::format("make {}", quoted(name)));
+            return Error::from_errno(fmt::format("create directory {}", quoted(name)));
         const UniqueFd inside(::openat(dir_fd, name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-        if (!inside) return Error::from_errno(fmt::format("enter {} in the destination", quoted(name)));
+        if (!inside)
+            return Error::from_errno(fmt::format("open directory {} in the destination", quoted(name)));
         for (const auto& entry : entries) {
             if (entry.name().empty() || copied_name(entry.name()) != entry.name() ||
                 entry.name().find('\0') != std::string::npos)
-                return make_error(Code::InvalidArgument,
-                                  "{}: expected the name of a file, the agent lists {}", source,
-                                  quoted(entry.name()));
+                return make_error(Code::InvalidArgument, "{}: expected a file name from the agent, found {}",
+                                  source, quoted(entry.name()));
             const auto path = join_path(source, entry.name());
             if (!entry.is_dir() && !is_plain_file(entry)) {
-                in_.io.warn_line(fmt::format("Left out {}: neither a file nor a directory", quoted(path)));
+                in_.io.warn_line(fmt::format("Skipped {}: not a regular file or a directory", quoted(path)));
                 continue;
             }
             auto status = entry.is_dir() ? directory(path, inside.get(), entry.name(), depth + 1)
                                          : file(path, entry, inside.get(), entry.name());
             if (!status && !is_denied_by_agent(status.error())) return status;
             if (!status)
-                in_.io.warn_line(fmt::format("Left out {}: {}", quoted(path), status.error().message()));
+                in_.io.warn_line(fmt::format("Skipped {}: {}", quoted(path), status.error().message()));
         }
         return {};
     }
@@ -133,7 +133,8 @@ Status download_from_alloc(Invocation& in, api::Client& client, const std::strin
         parent = destination.substr(0, destination.rfind('/') + 1) + ".";
         // Never rename a file over a device such as /dev/stdout.
         if (exists && (!S_ISREG(target_stat.st_mode) || parent == "/dev/."))
-            return make_error(Code::InvalidArgument, "{} is a device or a pipe; 'alloc fs' prints a file",
+            return make_error(Code::InvalidArgument,
+                              "{} is a device or a pipe; to print a file, use 'alloc fs'",
                               quoted(destination));
     }
     const UniqueFd dir_fd(::open(parent.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));

@@ -147,7 +147,7 @@ std::optional<ports::ExecRequest> pick_action(Invocation& in, api::Client& clien
                     tasks.push_back(task.name());
             }
     if (tasks.size() != 1) {
-        fail(in, "{} of group {} has the action {}. There are: {}",
+        fail(in, "{} of group {} has the action {}. Available actions: {}",
              tasks.empty() ? "No task" : "More than one task", quoted(alloc->task_group()),
              quoted(in.args[0]), known.empty() ? "none" : join(known, ", "));
         return std::nullopt;
@@ -166,7 +166,7 @@ int run_in_task(Invocation& in, std::optional<ports::ExecRequest> (*pick)(Invoca
     const bool own_terminal = in.io.in_is_terminal && in.io.out_is_terminal;
     const bool tty = in.given("t") ? in.on("t") : with_input && own_terminal;
     if (tty && !with_input)
-        return fail_text(in, "-t gives the command a terminal, which needs its input: leave out -i=false");
+        return fail_text(in, "-t cannot be combined with -i=false, because a terminal needs standard input");
     const auto escape_text = in.text("e");
     std::optional<char> escape;
     if (escape_text != "none") {

@@ -30,11 +30,11 @@ std::optional<TailWish> read_tail(Invocation& in) {
     bool bytes = in.given("c");
     if (!in.on("tail") && !lines && !bytes) return wish;
     if (in.number("n") < 0 || in.number("c") < 0) {
-        fail(in, "-n and -c take a number of lines or bytes, 0 or more");
+        fail(in, "-n and -c must not be negative");
         return std::nullopt;
     }
     if (lines && bytes) {
-        fail(in, "-n counts lines and -c bytes: give one of them");
+        fail(in, "-n and -c cannot be combined");
         return std::nullopt;
     }
     wish.origin = "end";
@@ -182,7 +182,7 @@ int follow_both(Invocation& in, api::Client& client, const LogTarget& target) {
     auto shown = follow(client, "stdout", in.io.out);
     other.join();
     if (shown) shown = std::move(of_stderr);
-    if (!shown) return fail(in, "The logs cannot be followed: {}", shown.error().message());
+    if (!shown) return fail(in, "Error following the logs: {}", shown.error().message());
     return kExitOk;
 }
 
@@ -190,7 +190,8 @@ int alloc_logs(Invocation& in) {
     if (in.args.empty())
         return fail_text(in, in.on("job") ? "A job ID is required" : "An allocation ID is required");
     if (in.on("stdout") && in.on("stderr") && in.on("f"))
-        return fail_text(in, "-f follows both streams without -stdout and -stderr, or one of them");
+        return fail_text(
+            in, "-f accepts only one of -stdout and -stderr. To follow both streams, omit both flags");
     auto wish = read_tail(in);
     if (!wish) return kExitError;
     auto client = make_client(in);
@@ -206,7 +207,7 @@ int alloc_logs(Invocation& in) {
         api::QueryParams query = {{"task", target->task}, {"type", type}};
         auto shown =
             show_stream(in, *client, "/v1/client/fs/logs/" + target->alloc->id(), query, *wish, in.on("f"));
-        if (!shown) return fail(in, "The log of {} cannot be read: {}", type, shown.error().message());
+        if (!shown) return fail(in, "Error reading the {} log: {}", type, shown.error().message());
     }
     return kExitOk;
 }

@@ -90,7 +90,7 @@ std::unique_ptr<model::Allocation> pick_alloc_of_job(Invocation& in, api::Client
 bool check_task(Invocation& in, const model::Allocation& alloc, const std::string& task) {
     auto names = task_names(alloc);
     if (std::find(names.begin(), names.end(), task) != names.end()) return true;
-    fail(in, "The allocation has no task {}; it has {}", quoted(task), join(names, ", "));
+    fail(in, "The allocation has no task {}. Its tasks are: {}", quoted(task), join(names, ", "));
     return false;
 }
 
@@ -101,7 +101,7 @@ std::optional<std::string> only_task(Invocation& in, const model::Allocation& al
         fail(in, "Error retrieving task: allocation {} has no tasks", quoted(alloc.id()));
         return std::nullopt;
     }
-    fail(in, "Allocation {} has several tasks: say which one with -task. It has {}",
+    fail(in, "Allocation {} has several tasks. Select one with -task: {}",
          quoted(limit_id(alloc.id(), id_length(in))), join(names, ", "));
     return std::nullopt;
 }

@@ -348,9 +348,9 @@ int alloc_status(Invocation& in) {
     if (!client) return kExitError;
     if (in.args.empty()) {
         if (wants_data(in)) return list_allocs(in, *client);
-        return usage_error(
-            in,
-            "This command takes one argument, <allocation>, or none with -json or -t, which then show all");
+        return usage_error(in,
+                           "This command takes one argument: <allocation>. With -json or -t, omit it to list "
+                           "all allocations");
     }
     auto id = resolve_alloc(in, *client, in.args[0]);
     if (!id) return kExitError;

@@ -61,7 +61,7 @@ int alloc_restart(Invocation& in) {
         return fail(in, "A task can be given with -task or as an argument, not both");
     if (in.args.size() == 2) task = in.args[1];
     if (!task.empty() && in.on("all-tasks"))
-        return fail(in, "-all-tasks is for all of them: leave out either it or the task {}", quoted(task));
+        return fail(in, "-all-tasks cannot be combined with a task name, found {}", quoted(task));
     auto alloc = pick_alloc(in, *client, in.args[0]);
     if (!alloc || (!task.empty() && !check_task(in, *alloc, task))) return kExitError;
     model::AllocationRestartRequest request;
@@ -78,7 +78,7 @@ int alloc_pause(Invocation& in) {
     if (!client) return kExitError;
     const auto state = in.text("state");
     if (state != "pause" && state != "run" && state != "scheduled")
-        return fail(in, "-state is {}: pause, run or scheduled is expected", quoted(state));
+        return fail(in, "-state is {}, expected pause, run or scheduled", quoted(state));
     const auto alloc = pick_alloc(in, *client, in.args[0]);
     if (!alloc) return kExitError;
     const auto named = in.args.size() == 2 && !in.given("task") ? in.args[1] : in.text("task");

@@ -43,7 +43,7 @@ bool FrameReader::feed(std::string_view bytes) {
     pending_.erase(0, start);
     scanned_ -= start;
     if (pending_.size() <= kFrameBytesMax) return true;
-    problem_ = fmt::format("a frame of more than {} bytes", kFrameBytesMax);
+    problem_ = fmt::format("a stream frame has more than {} bytes", kFrameBytesMax);
     return false;
 }
 

@@ -145,6 +145,7 @@ std::string error_for_terminal(std::string_view text) {
                        "invalid \\1 ID: expected hexadecimal digits and dashes, found ");
     out = without_error_counts(std::move(out));
 
+    if (out.find("Check DROVER_ADDR") != std::string::npos) return out;  // plain_error() gave the next step
     // Commands also connect to Vault, Consul and download sites, but those errors do not name an API request.
     const bool to_agent = unreachable && RE2::PartialMatch(text, R"(/v1/[^"]*": )");
     const auto origin = responded  ? ErrorOrigin::Agent

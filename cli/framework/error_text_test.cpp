@@ -62,6 +62,12 @@ TEST(ErrorText, SimilarErrorsOfOtherOriginGetNoAdvice) {
         EXPECT_EQ(error_for_terminal(text), "cannot connect to a:1: connection refused");
 }
 
+TEST(ErrorText, AdviceIsNotRepeated) {
+    EXPECT_EQ(
+        error_for_terminal("Get \"http://a:1/v1/jobs\": dial tcp a:1: connect: refused. Check DROVER_ADDR"),
+        "cannot connect to a:1: refused. Check DROVER_ADDR");
+}
+
 TEST_F(ErrorTextTest, OnlyATerminalGetsThePlainText) {
     cluster_.on<cluster::NodeListRequest, cluster::NodeListResponse>(
         "Node.List", [](const auto&) -> Result<cluster::NodeListResponse> {

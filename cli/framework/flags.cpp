@@ -35,17 +35,18 @@ Status check_value(const Flag& flag, const std::string& value) {
     switch (flag.kind) {
         case FlagKind::Bool:
             if (!api::parse_bool(value))
-                return make_error(Code::InvalidArgument, "invalid boolean value \"{}\" for -{}: parse error",
-                                  value, flag.name);
+                return make_error(Code::InvalidArgument,
+                                  "invalid boolean value \"{}\" for -{}: expected true or false", value,
+                                  flag.name);
             break;
         case FlagKind::Int:
-            if (!parse_int(value)) return invalid("parse error");
+            if (!parse_int(value)) return invalid("expected an integer");
             break;
         case FlagKind::Duration:
-            if (!parse_duration(value)) return invalid("parse error");
+            if (!parse_duration(value)) return invalid("expected a duration such as 30s or 1h30m");
             break;
         case FlagKind::Map:
-            if (value.find('=') == std::string::npos) return invalid("key=value is expected");
+            if (value.find('=') == std::string::npos) return invalid("expected key=value");
             break;
         case FlagKind::Text:
         case FlagKind::List:

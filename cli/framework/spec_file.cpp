@@ -15,7 +15,7 @@ namespace drover::cli {
 Result<std::string> read_input(const Invocation& in, const std::string& path, uint64_t bytes_max) {
     if (path != "-") return read_file(path, bytes_max);
     if (!in.io.in)
-        return make_error(Code::FailedPrecondition, "\"-\" reads standard input, and there is none");
+        return make_error(Code::FailedPrecondition, "cannot read \"-\": there is no standard input");
     std::string text(std::istreambuf_iterator<char>(*in.io.in), {});
     if (text.size() > bytes_max)
         return make_error(Code::ResourceExhausted, "standard input has more than {} bytes", bytes_max);

@@ -70,7 +70,7 @@ bool wants_data(Invocation& in) {
 int print_data(Invocation& in, std::string_view json) {
     bool as_json = declares(in, "json") && in.on("json");
     bool as_template = declares(in, "t") && in.given("t");
-    if (as_json && as_template) return fail_text(in, "-json and -t exclude one another");
+    if (as_json && as_template) return fail_text(in, "-json and -t cannot be combined");
     if (as_template) return print_template(in, json);
     auto value = model::json::parse_value(json);
     if (!value) return fail(in, "Error formatting the data: {}", value.error().message());
@@ -107,7 +107,8 @@ void show_next_page(Invocation& in, const api::HttpReply& reply) {
                     given += fmt::format(" -{}={}", flag.name, shell_word(value));
     given += " -page-token " + shell_word(next);
     for (const auto& argument : in.args) given += " " + shell_word(argument);
-    in.io.line(fmt::format("\nThere are more. The next page:\n\ndrover {}{}", in.command().name, given));
+    in.io.line(fmt::format("\nThere are more results. To see the next page, run:\n\ndrover {}{}",
+                           in.command().name, given));
 }
 
 void ui_hint(Invocation& in, api::Client& client, std::string_view what, std::string_view path) {
@@ -140,7 +141,7 @@ std::optional<int> refusal(Invocation& in, std::string_view question, std::strin
     auto answer = to_lower(trim(line));
     if (answer == "y") return std::nullopt;
     const bool no = answer.empty() || answer[0] == 'n';
-    in.io.line(no ? on_no : "Nothing was done: only y is a yes");
+    in.io.line(no ? on_no : "Nothing was done. To confirm, answer \"y\"");
     return no || answer[0] == 'y' ? kExitOk : kExitError;
 }
 
@@ -151,7 +152,7 @@ size_t id_length(const Invocation& in) {
 std::optional<std::string> id_query(Invocation& in, std::string_view typed) {
     const auto digits = std::count_if(typed.begin(), typed.end(), [](char c) { return c != '-'; });
     if (digits < 2) {
-        fail(in, "At least two characters of an id are needed, found {}", quoted(typed));
+        fail(in, "An ID prefix must have at least two characters, found {}", quoted(typed));
         return std::nullopt;
     }
     auto prefix = to_lower(typed);

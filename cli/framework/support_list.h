@@ -13,7 +13,7 @@ Result<std::vector<T>> read_list(std::string_view body) {
     std::deque<T> items;
     auto decoded = model::json::decode_list(
         body, [&]() -> google::protobuf::Message& { return items.emplace_back(); });
-    DROVER_CHECK(std::move(decoded).context("failed to decode the server's answer"));
+    DROVER_CHECK(std::move(decoded).context("failed to decode the server's response"));
     return std::vector<T>(std::make_move_iterator(items.begin()), std::make_move_iterator(items.end()));
 }
 

@@ -133,7 +133,7 @@ int deployment_fail(Invocation& in) {
         return fail(in, "Error failing deployment: {}", sent.error().message());
     auto text = fmt::format("Deployment {} failed", quoted(deployment->id()));
     if (response.has_reverted_job_version())
-        text += fmt::format("; its job goes back to version {}", response.reverted_job_version());
+        text += fmt::format("; its job reverts to version {}", response.reverted_job_version());
     in.io.line(text);
     const int code = follow(in, *client, response.eval_id());
     // follow() reports a failed deployment as an error, but failing it is the purpose of this command.

@@ -141,7 +141,7 @@ int eval_status(Invocation& in) {
 
 int eval_delete(Invocation& in) {
     if (in.args.empty() == in.text("filter").empty())
-        return usage_error(in, "Name either an evaluation or a -filter");
+        return usage_error(in, "Specify either an evaluation or -filter");
     auto client = make_client(in);
     if (!client) return kExitError;
     cluster::EvalDeleteRequest request;
@@ -155,8 +155,8 @@ int eval_delete(Invocation& in) {
         const api::QueryParams query = {{"filter", request.filter()}, {"namespace", "*"}};
         if (auto got = client->get_message("/v1/evaluations/count", found, query); !got)
             return fail(in, "Error querying evaluations: {}", got.error().message());
-        const auto question =
-            fmt::format("The filter finds {}. Delete those of them that have no allocations?", found.count());
+        const auto question = fmt::format(
+            "Evaluations that match the filter: {}. Delete those that have no allocations?", found.count());
         if (const auto exit = refusal(in, question, "Nothing was deleted")) return *exit;
     }
     const auto reply = client->erase("/v1/evaluations", {}, model::json::encode(request));

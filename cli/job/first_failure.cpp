@@ -59,8 +59,9 @@ std::string failing_checks(api::Client& agent, const std::string& alloc_id, std:
     std::set<std::string> lines;
     for (const auto& [id, check] : checks.by_id())
         if (check.status() == "failure")
-            lines.insert(fmt::format("\n{}Check {} of service {} fails: {}", prefix, quoted(check.check()),
-                                     quoted(check.service()), replace_all(trim(check.output()), "\n", " ")));
+            lines.insert(fmt::format("\n{}Check {} of service {} is failing: {}", prefix,
+                                     quoted(check.check()), quoted(check.service()),
+                                     replace_all(trim(check.output()), "\n", " ")));
     return join({lines.begin(), lines.end()}, "");
 }
 
@@ -96,7 +97,7 @@ std::string log_tail(Invocation& in, api::Client& agent, const std::string& allo
             "/v1/client/fs/logs/" + alloc_id,
             {{"task", task}, {"type", type}, {"plain", "true"}, {"origin", "end"}, {"offset", kLogBytes}});
         if (!log || trim(log->body).empty()) continue;
-        text += fmt::format("\n{}Its last lines (drover alloc logs -{} {} {}):", prefix, type, id,
+        text += fmt::format("\n{}Last lines of its log (drover alloc logs -{} {} {}):", prefix, type, id,
                             shell_word(task));
         for (const auto& line : split(trim(last_lines(log->body, kLogLines)), '\n'))
             text += fmt::format("\n{}  {}", prefix, line);

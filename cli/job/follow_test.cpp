@@ -57,7 +57,7 @@ TEST_F(FollowTest, TheFirstFailureOfADeploymentIsShownOnceWithTheEndOfItsLog) {
     shows(console.out,
           "\n1970-01-01T00:00:19Z: Task \"server\" of allocation \"9709b689\" failed: Terminated: Exit Code: "
           "3\n"
-          "Its last lines (drover alloc logs -stderr 9709b689 server):\n"
+          "Last lines of its log (drover alloc logs -stderr 9709b689 server):\n"
           "  line 4\n");
     shows(console.out, "  line 12\n  port 80 is taken\\u001b[2J\n");
     EXPECT_EQ(console.out.find("Exit Code"), console.out.rfind("Exit Code"));
@@ -140,7 +140,7 @@ TEST_F(FollowTest, AnUnhealthyAllocationShowsItsFailingCheck) {
     shows(console.out,
           "\n1970-01-01T00:00:20Z: Allocation \"9709b689\" is unhealthy: 0 of 1 service checks pass by "
           "healthy_deadline of 5m0s\n"
-          "Check \"alive\" of service \"web\" fails: GET http://127.0.0.1:80/: 503\n");
+          "Check \"alive\" of service \"web\" is failing: GET http://127.0.0.1:80/: 503\n");
 
     // A task that never started is reported in preference to running tasks.
     (*allocs.mutable_allocs(0)->mutable_task_states())["server"].set_state("pending");
@@ -217,7 +217,7 @@ TEST_F(WaitTest, ABatchJobIsFollowedToItsEnd) {
     shows(console.out,
           "==> 2026-11-21T08:15:00Z: Waiting for job \"j\" to end\n"
           "    2026-11-21T08:15:00Z: 0 of 2 complete, 1 running, 1 waiting\n"
-          "    2026-11-21T08:15:00Z: 0 of 2 complete, 1 running, 1 to be tried again\n"
+          "    2026-11-21T08:15:00Z: 0 of 2 complete, 1 running, 1 awaiting retry\n"
           "    2026-11-21T08:15:00Z: 2 of 2 complete\n");
 }
 

@@ -24,7 +24,7 @@ int wait_for_dispatched(Invocation& in, api::ClientOptions options, const JobNam
 }
 
 int job_dispatch(Invocation& in) {
-    if (in.on("wait") && in.on("detach")) return fail(in, "-wait and -detach exclude one another");
+    if (in.on("wait") && in.on("detach")) return fail(in, "-wait and -detach cannot be combined");
     cluster::JobDispatchRequest request;
     for (const auto& pair : in.list("meta")) {
         const size_t equals = pair.find('=');

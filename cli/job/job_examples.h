@@ -33,8 +33,8 @@ inline constexpr std::string_view kShortExample = R"hcl(job "example" {
 )hcl";
 
 inline constexpr std::string_view kFullExample =
-    R"hcl(# A job is what drover runs: groups of tasks, and the rules for where and how they run. Most of
-# what follows is optional and shown with its default or a common value.
+    R"hcl(# A job has groups of tasks, and the rules for where and how they run. Most of these settings
+# are optional, and are shown with their default or a common value.
 job "example" {
   # The datacenters whose nodes may run the job; "*" stands for all of them.
   datacenters = ["*"]
@@ -56,15 +56,15 @@ job "example" {
     # How many allocations are replaced at a time.
     max_parallel = 1
 
-    # How long an allocation must be healthy to count, and when the update gives up on it.
+    # How long an allocation must be healthy to count, and the deadlines for becoming healthy.
     min_healthy_time  = "10s"
     healthy_deadline  = "3m"
     progress_deadline = "10m"
 
-    # Whether to go back to the last good version when the new one fails.
+    # Whether to revert to the last stable version when the new one fails.
     auto_revert = false
 
-    # How many allocations of the new version to try beside the old ones first.
+    # How many allocations of the new version to test alongside the old ones first.
     canary = 0
   }
 
@@ -105,7 +105,7 @@ job "example" {
       # The plugin that runs the task. "exec" isolates a command of the host.
       driver = "exec"
 
-      # What the driver is told; every driver has its own options.
+      # The driver's configuration; every driver has its own options.
       config {
         command = "/bin/sh"
         args = [
@@ -114,12 +114,12 @@ job "example" {
         ]
       }
 
-      # Variables of the task's environment, beside the NOMAD_* ones.
+      # Environment variables, in addition to the NOMAD_* ones.
       env {
         GREETING = "tick"
       }
 
-      # How the task is asked to end, and how long it may take before it is killed.
+      # The signal that stops the task, and how long the task may take before it is killed.
       kill_signal  = "SIGTERM"
       kill_timeout = "5s"
 

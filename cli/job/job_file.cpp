@@ -31,7 +31,7 @@ Result<std::string> read_source(Invocation& in, const std::string& path) {
     if (path == "-") {
         if (!in.io.in)
             return make_error(Code::FailedPrecondition,
-                              "\"-\" reads the job from standard input, and there is none");
+                              "cannot read the job from \"-\": there is no standard input");
         std::string text(std::istreambuf_iterator<char>(*in.io.in), {});
         if (text.size() > kJobFileBytesMax)
             return make_error(Code::ResourceExhausted, "the job has more than {} bytes", kJobFileBytesMax);
@@ -39,15 +39,13 @@ Result<std::string> read_source(Invocation& in, const std::string& path) {
     }
     struct stat info {};
     if (path.find("://") != std::string::npos)
-        return make_error(
-            Code::InvalidArgument,
-            "A job file is read from this machine, not from {}: download it first, or pipe it to \"-\"",
-            quoted(path));
+        return make_error(Code::InvalidArgument,
+                          "Cannot read a job file from the URL {}: download it first, or pipe it to \"-\"",
+                          quoted(path));
     if (::stat(path.c_str(), &info) != 0)
         return Error::from_errno(fmt::format("Cannot read the job file {}", absolute(path)));
     if (S_ISDIR(info.st_mode))
-        return make_error(Code::InvalidArgument, "A job file is expected, and {} is a directory",
-                          quoted(path));
+        return make_error(Code::InvalidArgument, "Expected a job file, but {} is a directory", quoted(path));
     return read_file(path, kJobFileBytesMax).context("Cannot read the job file");
 }
 
@@ -140,13 +138,12 @@ Status read_job_file(Invocation& in, const std::string& path, model::Job& job,
     submission.set_source(text);
     if (in.on("json")) {
         submission.set_format("json");
-        DROVER_CHECK(jobspec::parse_job_json(text, job).context("The job is no JSON of the HTTP API"));
+        DROVER_CHECK(jobspec::parse_job_json(text, job).context("The job is not valid API JSON"));
         if (in.given("vault-namespace")) job.set_vault_namespace(in.text("vault-namespace"));
         if (!job.id().empty()) return {};
-        return make_error(
-            Code::InvalidArgument,
-            "The job has no \"ID\". -json reads a job as the HTTP API has it, "
-            "{{\"ID\": ...}} or {{\"Job\": ...}}; a job file in HCL's JSON is read without -json");
+        return make_error(Code::InvalidArgument,
+                          "The job has no \"ID\". -json expects the HTTP API's format, {{\"ID\": ...}} or "
+                          "{{\"Job\": ...}}. For a job file in HCL's JSON syntax, omit -json");
     }
     submission.set_format("hcl2");
     jobspec::JobSource source;
@@ -163,8 +160,7 @@ Status read_job_file(Invocation& in, const std::string& path, model::Job& job,
     for (const auto& item : in.list("var")) {
         auto equals = item.find('=');
         if (equals == std::string::npos)
-            return make_error(Code::InvalidArgument,
-                              "-var {} has a name and no value: -var \"name=value\" is expected",
+            return make_error(Code::InvalidArgument, "-var {} has no value: expected -var \"name=value\"",
                               quoted(item));
         auto name = item.substr(0, equals);
         auto value = item.substr(equals + 1);

@@ -22,7 +22,7 @@ int list_job_templates(Invocation& in) {
     for (const auto& one : *found)
         if (one.path().starts_with(kJobTemplates)) names.push_back(one.path().substr(kJobTemplates.size()));
     if (names.empty())
-        return fail(in, "No job templates found: 'drover var put {}NAME template=@FILE' makes one",
+        return fail(in, "No job templates found. To create one, run: drover var put {}NAME template=@FILE",
                     kJobTemplates);
     in.io.line("Templates for 'drover job init -template=NAME':");
     for (const auto& name : names) in.io.line("  " + name);
@@ -41,7 +41,7 @@ std::optional<std::string> job_template(Invocation& in, const std::string& name)
     if (got)
         fail(in, "The variable {} has no item \"template\"", quoted(path));
     else if (got.error().code() == Code::NotFound)
-        fail(in, "No job template {} found: -list-templates shows those that there are", quoted(name));
+        fail(in, "No job template {} found: use -list-templates to list them", quoted(name));
     else
         fail(in, "Error retrieving job template {}: {}", quoted(name), got.error().message());
     return std::nullopt;

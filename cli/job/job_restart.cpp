@@ -37,8 +37,9 @@ class JobRestart {
                 restart_batch(std::span(*allocs).subspan(first, std::min(size, allocs->size() - first)));
             failed += now;
             if (now == 0 || first + size >= allocs->size()) continue;
-            if (in_.text("on-error") == "fail" || (!in_.on("yes") && !confirm("Go on with the others?")))
-                return fail(in_, "Job restart stopped: {} allocations are left",
+            if (in_.text("on-error") == "fail" ||
+                (!in_.on("yes") && !confirm("Continue with the remaining allocations?")))
+                return fail(in_, "Job restart stopped. Allocations remaining: {}",
                             allocs->size() - first - size);
         }
         headline("Job restart finished");
@@ -55,7 +56,7 @@ class JobRestart {
     bool confirm(std::string_view question) { return !refusal(in_, question, "Cancelling job restart"); }
 
     bool pause(std::optional<int64_t> wait_ns) {
-        if (!wait_ns) return in_.on("yes") || confirm("Go on with the next batch?");
+        if (!wait_ns) return in_.on("yes") || confirm("Continue with the next batch?");
         if (*wait_ns > 0)
             output(fmt::format("Waiting {} before restarting the next batch", format_duration(*wait_ns)));
         std::this_thread::sleep_for(std::chrono::nanoseconds(*wait_ns));
@@ -205,15 +206,15 @@ int job_restart(Invocation& in) {
     const bool percent = size_text.ends_with('%');
     const auto size = parse_uint(percent ? size_text.substr(0, size_text.size() - 1) : size_text);
     if (!size || *size == 0 || *size > (percent ? 100 : INT32_MAX))
-        return fail(in, "-batch-size is {}: a number, or a percentage up to 100%, is expected",
+        return fail(in, "-batch-size is {}, expected a positive number or a percentage up to 100%",
                     quoted(size_text));
     std::optional<int64_t> wait;
     if (const auto text = in.text("batch-wait"); text != "ask") {
         wait = parse_duration(text).value_or(-1);
-        if (*wait < 0) return fail(in, "-batch-wait is {}: a duration or \"ask\" is expected", quoted(text));
+        if (*wait < 0) return fail(in, "-batch-wait is {}, expected a duration or \"ask\"", quoted(text));
     }
     if (in.text("on-error") != "ask" && in.text("on-error") != "fail")
-        return fail(in, "-on-error is {}: \"ask\" or \"fail\" is expected", quoted(in.text("on-error")));
+        return fail(in, "-on-error is {}, expected \"ask\" or \"fail\"", quoted(in.text("on-error")));
     if (in.given("task") && (in.on("all-tasks") || in.on("reschedule")))
         return fail_text(in, "-task cannot be combined with -all-tasks or -reschedule");
     auto client = make_client(in);

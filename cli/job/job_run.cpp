@@ -53,7 +53,7 @@ int job_run(Invocation& in) {
     if (in.given("consul-namespace")) job.set_consul_namespace(in.text("consul-namespace"));
     if (in.on("output")) return print_job_json(in, job);
     if (in.on("wait")) {
-        if (in.on("detach")) return fail(in, "-wait and -detach exclude one another");
+        if (in.on("detach")) return fail(in, "-wait and -detach cannot be combined");
         if (auto why = cannot_wait_for(job); !why.empty()) return fail_text(in, why);
     }
 
@@ -63,7 +63,7 @@ int job_run(Invocation& in) {
     if (!check_index.empty()) {
         auto index = parse_uint(check_index);
         if (!index)
-            return fail(in, "Error parsing check-index value {}: a number is expected", quoted(check_index));
+            return fail(in, "Error parsing check-index value {}: expected a number", quoted(check_index));
         request.set_enforce_index(true);
         request.set_job_modify_index(*index);
     }
@@ -113,7 +113,7 @@ int job_validate(Invocation& in) {
     if (!asked) {
         // Without an agent the job itself can still be checked.
         in.io.warn_line(fmt::format(
-            "No agent has checked this: what tasks say to their drivers may still be wrong.\n{}\n",
+            "The driver configuration was not validated, because the request to the agent failed.\n{}\n",
             asked.error().message()));
         response.set_warnings(model::format_warnings(model::job_warnings(job)));
         model::canonicalize(job);
@@ -176,14 +176,14 @@ std::string explained_text(const cluster::JobPlanResponse& plan, int64_t now_ns)
     for (const auto& alloc : plan.explained()) {
         const auto& metrics = alloc.metrics();
         const auto fit = metrics.nodes_evaluated() - metrics.nodes_filtered() - metrics.nodes_exhausted();
-        out += fmt::format("\nTask Group {}: {} would go to {}, of {} with room for it\n{}\n",
+        out += fmt::format("\nTask Group {}: {} would be placed on {}, out of {} with enough capacity\n{}\n",
                            quoted(alloc.task_group()), alloc.name(), alloc.node_name(),
                            fit == 1 ? "1 node" : fmt::format("{} nodes", fit), scores_table(metrics));
     }
     if (out.empty()) out = "\nNothing would be placed.\n";
     if (!plan.has_queued()) return out;
     if (const auto place = plan.queued().position(); place > 0)
-        out += fmt::format("The job would take place {} in the queue of batch jobs\n", place);
+        out += fmt::format("The job would be at position {} in the batch queue\n", place);
     for (const auto& line : wait_explanation(plan.queued(), now_ns)) out += line + "\n";
     return out;
 }
@@ -196,7 +196,7 @@ std::string preemptions_text(const cluster::JobPlanResponse& plan) {
     for (const auto& [group, updates] : plan.annotations().desired_tg_updates()) all += updates.preemptions();
     const uint64_t shown = rows.size() - 1;
     std::string text = shown == 0 ? "" : table(rows) + "\n";
-    if (all > shown) text += fmt::format("{} allocations in namespaces that you may not read\n", all - shown);
+    if (all > shown) text += fmt::format("Allocations in namespaces that you cannot read: {}\n", all - shown);
     return text.empty() ? "" : "Preemptions:\n\n" + text;
 }
 
@@ -211,8 +211,8 @@ std::string run_hint(Invocation& in, uint64_t index) {
     if (!in.on("hcl2-strict")) flags += "-hcl2-strict=false ";
     if (in.on("json")) flags += "-json ";
     return fmt::format(
-        "{}\nTo run just this plan:\n\ndrover job run -check-index {} {}{}\n\n"
-        "If somebody changes the job first, this submits nothing: plan again then.",
+        "{}\nTo submit the job as planned:\n\ndrover job run -check-index {} {}{}\n\n"
+        "The command fails if the job has changed since this plan.",
         in.io.bold(fmt::format("Job Modify Index: {}", index)), index, flags, shell_word(in.args[0]));
 }
 

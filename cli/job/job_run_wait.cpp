@@ -32,7 +32,7 @@ struct Progress {
         int64_t waiting = wanted - complete - running - failed - retrying;
         for (const auto& [status, count] : others) waiting -= count;
         add(waiting, "waiting");
-        add(retrying, "to be tried again");
+        add(retrying, "awaiting retry");
         add(failed, "failed");
         for (const auto& [status, count] : others) add(count, status);
         return join(parts, ", ");

@@ -35,7 +35,8 @@ std::string policies_table(const std::vector<model::ScalingPolicy>& policies, si
 
 int job_scale(Invocation& in) {
     const auto count = parse_int(in.args.back());
-    if (!count || *count < 0) return fail(in, "The count must be a number, found {}", quoted(in.args.back()));
+    if (!count || *count < 0)
+        return fail(in, "The count must be a non-negative integer, found {}", quoted(in.args.back()));
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");

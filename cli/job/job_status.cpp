@@ -287,9 +287,9 @@ void JobStatus::show_failures(const JobFacts& facts) {
     size_t shown = 0;
     for (const auto& [name, metrics] : groups) {
         if (shown == kGroupsMax) {
-            in_.io.line(
-                fmt::format("\n{} more groups could not be placed. All of them: drover eval status {}",
-                            groups.size() - shown, latest->id()));
+            in_.io.line(fmt::format(
+                "\nOther groups that could not be placed: {}. To see all, run: drover eval status {}",
+                groups.size() - shown, latest->id()));
             return;
         }
         in_.io.line(fmt::format("{}Task Group {}:\n{}", shown++ > 0 ? "\n" : "", quoted(name),
@@ -404,7 +404,7 @@ int job_status(Invocation& in) {
     if (name) return view.show(*name);
     if (model::Run run;
         client->get_message("/v1/run/" + api::escape_segment(in.args[0]), run) && run.archived())
-        in.io.error_line("The job was collected. For its outcome, run: drover runs " +
+        in.io.error_line("The job was garbage-collected. For its outcome, run: drover runs " +
                          shell_word(in.args[0]));
     return kExitError;
 }

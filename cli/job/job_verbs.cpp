@@ -80,9 +80,10 @@ int job_revert(Invocation& in) {
         for (const auto& job : kept.versions())
             if (job.has_version_tag() && job.version_tag().name() == in.args[1]) version = job.version();
         if (!version)
-            return fail(in,
-                        "{} is neither a number nor a tag of job {}: drover job history lists its versions",
-                        quoted(in.args[1]), quoted(name->id));
+            return fail(
+                in,
+                "{} is neither a number nor a tag of job {}. To list its versions, run `drover job history`",
+                quoted(in.args[1]), quoted(name->id));
     }
     cluster::JobRevertRequest request;
     request.set_job_id(name->id);
@@ -103,7 +104,7 @@ int show_source(Invocation& in, api::Client& client, const JobName& name, uint64
     model::JobSubmission submission;
     auto got = client.get_message(job_path(name.id, "/submission"), submission,
                                   {{"namespace", name.namespace_name}, {"version", std::to_string(version)}});
-    if (!got) return fail(in, "The job's file was not kept: {}", got.error().message());
+    if (!got) return fail(in, "Error retrieving the submitted job file: {}", got.error().message());
     in.io.data_line(trim(submission.source()));
     if (!in.on("with-vars")) return kExitOk;
     std::map<std::string, std::string> variables(submission.variable_flags().begin(),
@@ -122,8 +123,8 @@ int show_source(Invocation& in, api::Client& client, const JobName& name, uint64
 }
 
 int job_inspect(Invocation& in) {
-    if (in.on("hcl") && in.on("json")) return fail_text(in, "-hcl and -json exclude one another");
-    if (in.on("with-vars") && !in.on("hcl")) return fail_text(in, "-with-vars belongs to -hcl");
+    if (in.on("hcl") && in.on("json")) return fail_text(in, "-hcl and -json cannot be combined");
+    if (in.on("with-vars") && !in.on("hcl")) return fail_text(in, "-with-vars requires -hcl");
     if (in.args.empty() && !wants_data(in)) return usage_error(in, in.command().args.error);
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -144,7 +145,7 @@ int job_inspect(Invocation& in) {
         for (const auto& item : versions.versions())
             if (static_cast<int64_t>(item.version()) == in.number("version")) found = &item;
         if (!found)
-            return fail(in, "Job {} has no version {} any more; drover job history lists those that it has",
+            return fail(in, "Job {} has no version {}. To list its versions, run `drover job history`",
                         quoted(name->id), in.number("version"));
         job = *found;
     } else if (auto got = client->get_message(job_path(name->id), job, scope); !got) {
@@ -160,8 +161,8 @@ int job_history(Invocation& in) {
     const bool diffs = in.on("p");
     const bool by_tag = in.given("diff-tag");
     const bool by_version = in.given("diff-version");
-    if ((by_tag || by_version) && !diffs) return fail_text(in, "-diff-tag and -diff-version belong to -p");
-    if (by_tag && by_version) return fail_text(in, "-diff-tag and -diff-version exclude one another");
+    if ((by_tag || by_version) && !diffs) return fail_text(in, "-diff-tag and -diff-version require -p");
+    if (by_tag && by_version) return fail_text(in, "-diff-tag and -diff-version cannot be combined");
     auto client = make_client(in);
     if (!client) return kExitError;
     auto name = resolve_job(in, *client, in.args[0], "Error listing jobs");

@@ -23,7 +23,8 @@ int job_start(Invocation& in) {
     if (auto got = client->get_message(job_path(name->id), job, scope); !got)
         return fail(in, "Error querying job: {}", got.error().message());
     if (!job.stop())
-        return fail(in, "Job {} is not stopped; drover job restart restarts its tasks", quoted(name->id));
+        return fail(in, "Job {} is not stopped. To restart its tasks, run `drover job restart`",
+                    quoted(name->id));
     job.set_stop(false);
     job.clear_version_tag();
     request.set_policy_override(in.on("policy-override"));
@@ -45,8 +46,7 @@ int job_start(Invocation& in) {
 
 int job_tag_apply(Invocation& in) {
     if (in.text("name").empty()) return usage_error(in, "A version tag name is required: -name");
-    if (in.number("version") < 0)
-        return fail(in, "-version is {}: 0 or more is expected", in.number("version"));
+    if (in.number("version") < 0) return fail(in, "-version is {}, expected 0 or more", in.number("version"));
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");

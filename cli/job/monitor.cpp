@@ -193,7 +193,7 @@ int EvalMonitor::run(std::string eval_id) {
             return placed;
         return fail(in_,
                     "The job is unchanged, and the deployment of its version {} has failed. Nothing was "
-                    "retried.\nRun a changed job, or go back with: drover job revert {} VERSION",
+                    "retried.\nSubmit a changed job, or revert with: drover job revert {} VERSION",
                     job.version(), visible(job.id()));
     }
     headline(fmt::format("Monitoring deployment {}", id(seen_.deployment)));
@@ -285,11 +285,11 @@ Result<std::string> monitor_deployment(Invocation& in, api::Client& client, cons
         if (!promotion_asked && waits_for_promotion(deployment)) {
             promotion_asked = true;
             const auto id = limit_id(deployment.id(), id_length(in));
-            printer.note(
-                fmt::format("{0}The canaries are healthy and wait for you, in another terminal if need be:\n"
-                            "{0}  drover deployment promote {1}   # the others are updated too\n"
-                            "{0}  drover deployment fail {1}      # the canaries stop",
-                            line_prefix, id));
+            printer.note(fmt::format(
+                "{0}The canaries are healthy and await promotion. In another terminal, run one of:\n"
+                "{0}  drover deployment promote {1}   # update the remaining allocations\n"
+                "{0}  drover deployment fail {1}      # stop the canaries",
+                line_prefix, id));
         }
         if (!model::deployment_active(deployment.status())) {
             if (deployment.status() != model::kDeploymentFailed || !auto_reverts(deployment))

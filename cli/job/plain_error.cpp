@@ -21,7 +21,7 @@ std::string plain_error(const Error& error, std::string_view capability) {
         if (finding.starts_with("* ")) finding.remove_prefix(2);
         if (!finding.empty() && !finding.ends_with(" occurred:")) findings.emplace_back(finding);
     }
-    if (findings.empty()) return error.message();
+    if (findings.empty() || error.message().ends_with(" ()")) return error.message();
     const bool unreachable = !responded && text.find("onnection refused") != std::string::npos;
     return join(findings, "; ") + (unreachable ? ". Check DROVER_ADDR, and that the agent is running" : "");
 }

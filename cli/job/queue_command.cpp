@@ -10,7 +10,7 @@ namespace drover::cli {
 namespace {
 
 std::string queue_place_line(int64_t place, int64_t length) {
-    return fmt::format("Place {} of {} in the queue of batch jobs", place, length);
+    return fmt::format("Position {} of {} in the batch queue", place, length);
 }
 
 std::string reserved_nodes_text(const model::QueuedJob& job) {
@@ -72,7 +72,7 @@ int show_batch_queue(Invocation& in) {
 
 std::vector<std::string> wait_explanation(const model::QueuedJob& job, int64_t now_ns) {
     if (job.reason() == "never-fits")
-        return {fmt::format("The job can never fit as things are: {}", job.description())};
+        return {fmt::format("The job cannot fit in the current cluster: {}", job.description())};
     std::vector<std::string> lines;
     if (job.expected_start() == 0)
         lines.push_back(fmt::format("Expected start: unknown ({})", job.description()));

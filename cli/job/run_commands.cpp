@@ -80,7 +80,7 @@ int show_run(Invocation& in, api::Client& client) {
     pairs.emplace_back("Submitted", format_time(run->submit_time()));
     if (run->ended()) pairs.emplace_back("Ended", format_time(run->finish_time()));
     in.io.line(key_values(pairs) + "\n\n" + indexes_table(*run, in.on("verbose")));
-    if (run->archived()) in.io.line("\nThe job and its logs have been collected.");
+    if (run->archived()) in.io.line("\nThe job and its logs have been garbage-collected.");
     return kExitOk;
 }
 
@@ -178,7 +178,7 @@ std::vector<Command> run_commands() {
          .synopsis = "Lists waiting, running and finished batch jobs, or shows one",
          .usage = "[options] [<job>]",
          .description =
-             "Shows each run's submitter, outcome and exit code, also after its job was collected.",
+             "Shows each run's submitter, outcome and exit code, even after its job was garbage-collected.",
          .flags = {{"mine", kBool, "List only the runs that your token submitted."},
                    {"n", kInt, "How many of the latest runs to list; with -csv, all by default.", "100"},
                    {"csv", kBool, "Print the list as CSV, which \"drover sim -trace\" can replay."},
@@ -202,8 +202,8 @@ std::vector<Command> run_commands() {
         control_command("job release", "Lets a held batch job, or some of its indexes, start",
                         "Name indexes as in sweep[3] or sweep[0-9,12]."),
         control_command("job retry", "Runs a batch job, or some of its indexes, again",
-                        "Without indexes, runs those again that ended without success. Named indexes, as in "
-                        "sweep[3] or sweep[0-9,12], run again even if they succeeded.",
+                        "Without indexes, reruns those that did not succeed. Named indexes, as in sweep[3] "
+                        "or sweep[0-9,12], run again even if they succeeded.",
                         {{"all", kBool, "Also run the indexes that succeeded."}}),
         control_command("job cancel", "Cancels a batch job, or some of its indexes",
                         "Name indexes as in sweep[3] or sweep[0-9,12]. Without indexes, stops the job."),

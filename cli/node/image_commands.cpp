@@ -40,7 +40,7 @@ class ImageNodes {
     bool select() {
         const std::string node = in_.text("node"), pool = in_.text("node-pool");
         if (!node.empty() && !pool.empty()) {
-            usage_error(in_, "Give either -node or -node-pool");
+            usage_error(in_, "-node and -node-pool cannot be combined");
             return false;
         }
         auto client = make_client(in_);
@@ -267,7 +267,7 @@ int image_import(Invocation& in) {
 
 std::vector<Command> image_commands() {
     const std::vector<Flag> nodes{
-        {"node", kText, "The node's ID or a prefix of it. Default: the addressed agent's node."},
+        {"node", kText, "The node's name or ID prefix. Default: the addressed agent's node."},
         {"node-pool", kText, "Use all running nodes of this pool that have the oci driver."}};
     return {
         {.name = "image import",

@@ -33,8 +33,7 @@ std::vector<Command> node_device_commands() {
          .description =
              "Clears a recorded fault, such as a GPU's Xid error, and abandons a release that keeps "
              "failing. Reset, repair or wipe the device first.",
-         .flags = {{"node-id", kText,
-                    "The node's ID or a prefix of it. Default: the addressed agent's node."}},
+         .flags = {{"node-id", kText, "The node's name or ID prefix. Default: the addressed agent's node."}},
          .args = {1, 1},
          .run = node_device_clear},
     };

@@ -24,7 +24,7 @@ int node_meta_apply(Invocation& in) {
     for (const auto& keys : in.list("unset"))
         for (const auto& key : split(keys, ','))
             if (!key.empty()) meta[key].set_null_value(true);
-    if (meta.empty()) return usage_error(in, "Give at least one key=value pair, or -unset");
+    if (meta.empty()) return usage_error(in, "Specify at least one key=value pair, or -unset");
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto id = meta_node_id(in, *client);
@@ -62,7 +62,7 @@ int node_meta_read(Invocation& in) {
 
 std::vector<Command> node_meta_commands() {
     const Flag node_id{"node-id", kText,
-                       "The node's ID or a prefix of it. Default: the addressed agent's node."};
+                       "The node's name or ID prefix. Default: the addressed agent's node."};
     return {
         {.name = "node meta apply",
          .synopsis = "Sets or unsets a node's dynamic metadata",

@@ -126,7 +126,7 @@ int node_pool_info(Invocation& in) {
 int node_pool_init(Invocation& in) {
     const auto format = in.text("out");
     if (format != "hcl" && format != "json")
-        return usage_error(in, fmt::format("-out is hcl or json, found {:?}", format));
+        return usage_error(in, fmt::format("-out must be hcl or json, found {:?}", format));
     return write_example_spec(in, "node pool", "pool.nomad." + format,
                               format == "hcl" ? kPoolExampleHcl : kPoolExampleJson, in.on("quiet"));
 }

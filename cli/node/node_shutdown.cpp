@@ -14,7 +14,7 @@ int node_shutdown(Invocation& in) {
     if (!in.on("yes")) {
         auto refused =
             refusal(in,
-                    fmt::format("Are you sure you want to end the agent at {} and all of its node's tasks?",
+                    fmt::format("Are you sure you want to stop the agent at {} and all of its node's tasks?",
                                 client->address()),
                     "Cancelling node shutdown");
         if (refused) return *refused;
@@ -23,7 +23,7 @@ int node_shutdown(Invocation& in) {
         return fail(in, "Error shutting the node down: {}", sent.error().message());
     // The agent closes its HTTP listener last, so a refused connection means that the shutdown is complete.
     while (client->dial()) std::this_thread::sleep_for(std::chrono::milliseconds(100));
-    in.io.line("The node is shut down: its tasks start again with its next agent");
+    in.io.line("The node is shut down. Its tasks restart when the agent is started again");
     return kExitOk;
 }
 

@@ -349,7 +349,7 @@ int node_status(Invocation& in) {
     if (!client) return kExitError;
     NodeView view(in, *client);
     if (in.args.empty() && !in.on("self"))
-        return in.on("topology") ? usage_error(in, "-topology takes a node, or -self") : view.list();
+        return in.on("topology") ? usage_error(in, "-topology requires a node or -self") : view.list();
     auto id = in.on("self") ? own_node_id(in, *client) : resolve_node(in, *client, in.args[0]);
     return id ? view.show(*id) : kExitError;
 }

@@ -22,7 +22,7 @@ class DrainMonitor {
         : in_(in), client_(client), id_(std::move(id)) {}
 
     int run() {
-        line("Ctrl-C ends only this display: the drain goes on");
+        line("Press Ctrl-C to stop monitoring; the drain continues");
         while (true) {
             model::Node node;
             if (auto got = client_.get_message("/v1/node/" + id_, node); !got)
@@ -33,7 +33,7 @@ class DrainMonitor {
             if (draining && !std::exchange(announced_, true))
                 line(fmt::format("Node {} drain strategy set", quoted(id_)));
             bool running = show(*allocs, draining);
-            if (called_off_) return fail(in_, "The drain was ended before all allocations had moved");
+            if (called_off_) return fail(in_, "The drain was cancelled before all allocations had migrated");
             if (!draining && !std::exchange(completed_, true))
                 line(fmt::format("Drain complete for node {}", id_));
             if (!draining && !running) break;
@@ -116,9 +116,9 @@ std::optional<std::string> own_node_id(Invocation& in, api::Client& client) {
 namespace {
 
 int node_eligibility(Invocation& in) {
-    if (in.on("enable") == in.on("disable")) return usage_error(in, "One of -enable and -disable is needed");
+    if (in.on("enable") == in.on("disable")) return usage_error(in, "Specify either -enable or -disable");
     if (!in.on("self") && in.args.empty())
-        return usage_error(in, "A node is needed: its id, or -self for that of the agent");
+        return usage_error(in, "Specify a node by name or ID, or use -self for the agent's own node");
     auto client = make_client(in);
     if (!client) return kExitError;
     auto id = chosen_node(in, *client);
@@ -135,13 +135,13 @@ int node_eligibility(Invocation& in) {
 
 int node_drain(Invocation& in) {
     int modes = (in.on("enable") ? 1 : 0) + (in.on("disable") ? 1 : 0) + (in.on("monitor") ? 1 : 0);
-    if (modes != 1) return usage_error(in, "One of -enable, -disable and -monitor is needed");
+    if (modes != 1) return usage_error(in, "Specify one of -enable, -disable and -monitor");
     if (!in.on("self") && in.args.empty())
-        return usage_error(in, "A node is needed: its id, or -self for that of the agent");
+        return usage_error(in, "Specify a node by name or ID, or use -self for the agent's own node");
     if (in.on("force") + in.on("no-deadline") + in.given("deadline") > 1)
-        return usage_error(in, "-deadline, -force and -no-deadline exclude one another");
+        return usage_error(in, "-deadline, -force and -no-deadline cannot be combined");
     if (in.given("deadline") && in.number("deadline") <= 0)
-        return fail_text(in, "-deadline must be more than 0; -force drains at once");
+        return fail_text(in, "-deadline must be positive. To drain immediately, use -force");
     auto client = make_client(in);
     if (!client) return kExitError;
     auto id = chosen_node(in, *client);

@@ -83,7 +83,7 @@ class TopologyTree {
         const bool hybrid = !std::ranges::all_of(topology_.cores(), &model::NodeCore::grade);
         for (const auto& core : topology_.cores()) {
             std::string annotation = !hybrid ? "" : core.grade() ? ", fast" : ", slow";
-            if (core.disable()) annotation += ", not for tasks to reserve";
+            if (core.disable()) annotation += ", not reservable";
             if (const auto holder = core_holders_.find(core.id()); holder != core_holders_.end())
                 annotation += "  ← " + holder->second;
             auto& [ids, physical] =

@@ -157,16 +157,16 @@ std::string deployed_table(const model::Deployment& deployment) {
 
 namespace {
 
-// "memory: 512 MB asked, 310 MB free on the best of 4 nodes"
+// "memory: 512 MB requested, 310 MB free on the best of 4 nodes"
 std::string shortage_text(const model::Shortage& shortage) {
     const auto& what = shortage.what();
     if (shortage.asked() == 0)
         return fmt::format("{}: {}{}", what, what.starts_with("${") ? "found " : "",
                            join({shortage.found().begin(), shortage.found().end()}, ", "));
     const auto unit = shortage.unit().empty() ? "" : " " + shortage.unit();
-    auto text =
-        fmt::format("{}: {}{} asked, {}{} free on {}", what, shortage.asked(), unit, shortage.free(), unit,
-                    shortage.nodes() == 1 ? "1 node" : fmt::format("the best of {} nodes", shortage.nodes()));
+    auto text = fmt::format(
+        "{}: {}{} requested, {}{} free on {}", what, shortage.asked(), unit, shortage.free(), unit,
+        shortage.nodes() == 1 ? "1 node" : fmt::format("the best of {} nodes", shortage.nodes()));
     if (shortage.preemptible() > 0)
         text += fmt::format("; preemption would free {}{} more there", shortage.preemptible(), unit);
     if (!shortage.found().empty()) text += fmt::format(" ({})", fmt::join(shortage.found(), "; "));
@@ -241,7 +241,7 @@ std::string fragmentation_text(const model::AllocationMetric& metrics) {
 std::string waits_for(const model::Evaluation& eval) {
     const auto& quota = eval.quota_limit_reached();
     return fmt::format("waiting for {} to place remainder",
-                       quota.empty() ? "additional capacity" : "room in quota " + quoted(quota));
+                       quota.empty() ? "additional capacity" : "capacity in quota " + quoted(quota));
 }
 
 std::string failed_group_title(std::string_view group, const model::AllocationMetric& metrics) {

@@ -152,12 +152,11 @@ Status check_warning_time(const RunSpec& spec, const model::Namespace& ns) {
     if (limit == 0) limit = ns.runs().default_time_limit();
     if (limit == 0) limit = ns.runs().max_time_limit();
     if (limit == 0 || spec.warning_before_ns < limit) return {};
-    return make_error(
-        Code::InvalidArgument,
-        "-signal is due {} before the end, but the {}time limit is only {}: shorten -signal, or "
-        "raise -time",
-        format_duration(spec.warning_before_ns), spec.time_limit_ns == 0 ? "namespace's " : "",
-        format_duration(limit));
+    return make_error(Code::InvalidArgument,
+                      "-signal is sent {} before the time limit, but the {}time limit is only {}: shorten "
+                      "-signal, or raise -time",
+                      format_duration(spec.warning_before_ns), spec.time_limit_ns == 0 ? "namespace's " : "",
+                      format_duration(limit));
 }
 
 }  // namespace

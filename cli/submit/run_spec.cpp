@@ -203,7 +203,7 @@ std::vector<Flag> run_spec_flags() {
          "%x for its name, and %a for the index."},
         {"priority", kInt, "The priority in the queue. Default: the server's, usually 50."},
         {"requeue", kBool, "Run the command again if it is preempted or its node fails."},
-        {"retries", kInt, "How often to run the command again if it fails.", "0"},
+        {"retries", kInt, "How many times to retry the command if it fails.", "0"},
         {"signal", kText,
          "Signal all processes before the time limit or a preemption: USR1@5m sends SIGUSR1 five minutes "
          "before."},

@@ -3,6 +3,7 @@
 
 #include <thread>
 
+#include "cli/framework/error_text.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
 #include "cli/job/plain_error.h"
@@ -14,7 +15,8 @@
 namespace drover::cli {
 
 void print_run_note(const Streams& io, std::string_view text) {
-    io.err(fmt::format("==> {}\n", for_terminal(text)));
+    io.err(fmt::format("==> {}\n",
+                       for_terminal(io.err_is_terminal ? error_for_terminal(text) : std::string(text))));
 }
 
 bool is_transient_error(const Error& error) {
@@ -66,7 +68,7 @@ Status RunWatcher::update(int64_t wait_ns) {
         wait_ns = std::clamp(next_queue_read_at_ - mono_now(), kMillisecond, wait_ns);
     for (bool warned = false;; warned = true) {
         auto status = read(wait_ns);
-        if (status && warned) print_run_note(io_, "Connected again");
+        if (status && warned) print_run_note(io_, "Reconnected");
         if (status || index_ == 0 || !is_transient_error(status.error())) return status;
         if (!warned)
             print_run_note(io_, fmt::format("The connection is lost, but the run continues; retrying ({})",
@@ -98,13 +100,13 @@ void RunWatcher::report_wait() {
     auto state = fmt::format("{} {} {}", job.position(), job.reason(), job.expected_start() == 0);
     if (std::exchange(reported_, state) == state) return;
     const auto place = job.position() > 0
-                           ? fmt::format("Place {} of {} in the queue. ", job.position(), queue.length())
+                           ? fmt::format("Position {} of {} in the queue. ", job.position(), queue.length())
                            : "";
     print_run_note(io_, place + wait_explanation(job, io_.clock()).front());
     if (job.reason() == "never-fits")
-        print_run_note(
-            io_, fmt::format("It waits until that changes. To request less, first: drover job cancel {}",
-                             ref_.job_id));
+        print_run_note(io_, fmt::format("The run waits until that changes. To request fewer resources, first "
+                                        "run: drover job cancel {}",
+                                        ref_.job_id));
 }
 
 bool RunWatcher::requeues(const std::string& group) {

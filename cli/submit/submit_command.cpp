@@ -61,7 +61,8 @@ Result<std::string> register_run(api::Client& client, const std::string& job_fil
         const bool refused = sent.error().code() == Code::Internal && !is_transient_error(stored.error());
         if (refused && ++refusals == kRegisterRefusalsMax) return sent.error();
         if (mono_now() > deadline)
-            return make_error(sent.error().code(), "{}. The run may exist all the same: drover job status {}",
+            return make_error(sent.error().code(),
+                              "{}. The run may have been created anyway. Check with: drover job status {}",
                               plain_error(sent.error()), id);
         std::this_thread::sleep_for(std::chrono::nanoseconds(backoff.next()));
     }
@@ -156,23 +157,21 @@ int submit_run(Invocation& in) {
 }  // namespace
 
 std::vector<Command> submit_commands() {
-    return {
-        {.name = "submit",
-         .synopsis = "Runs a command on the cluster",
-         .usage = "[options] [--] <command> [<args>...]",
-         .description =
-             "Submits the command as a new batch job, shows its place in the queue, and streams its output. "
-             "Ctrl-C cancels the run; a lost connection does not.\n\nExits with the command's exit code, "
-             "with "
-             "124 at the time limit, and with 125 if the run could not be submitted or ended in another way.",
-         .flags =
-             with(run_spec_flags(), {{"print-hcl", kBool, "Print the job file instead of submitting it."}}),
-         .args = {1, kUnlimitedArgs,
-                  "A command is required, as in: drover submit -gpus 1 -- python train.py"},
-         .own_args = 0,
-         .run = submit_run,
-         .common = true,
-         .client_error_exit = kExitNoResult}};
+    return {{.name = "submit",
+             .synopsis = "Runs a command on the cluster",
+             .usage = "[options] [--] <command> [<args>...]",
+             .description = "Submits the command as a new batch job, shows its position in the queue, and "
+                            "streams its output. Ctrl-C cancels the run; a lost connection does "
+                            "not.\n\nExits with the command's exit code, with 124 at the time limit, and "
+                            "with 125 if the run could not be submitted or ended in another way.",
+             .flags = with(run_spec_flags(),
+                           {{"print-hcl", kBool, "Print the job file instead of submitting it."}}),
+             .args = {1, kUnlimitedArgs,
+                      "A command is required, as in: drover submit -gpus 1 -- python train.py"},
+             .own_args = 0,
+             .run = submit_run,
+             .common = true,
+             .client_error_exit = kExitNoResult}};
 }
 
 }  // namespace drover::cli

@@ -103,7 +103,7 @@ Status resolve_output(const model::Namespace& ns, const fs::path& directory, Run
 Status check_utf8(std::string_view what, const std::string& text) {
     if (valid_utf8(text) == text) return {};
     return make_error(Code::InvalidArgument,
-                      "{} {:?} is not valid UTF-8, which a job must be: rename or encode it", what,
+                      "{} {:?} is not valid UTF-8, which jobs require: rename or encode it", what,
                       valid_utf8(text));
 }
 

@@ -20,7 +20,7 @@ std::string clean_path(std::string_view path) {
 std::optional<model::Variable> variable_from_args(Invocation& in) {
     const auto format = in.text("in");
     if (format != "hcl" && format != "json") {
-        usage_error(in, fmt::format("-in is hcl or json, found {}", quoted(format)));
+        usage_error(in, fmt::format("-in must be hcl or json, found {}", quoted(format)));
         return std::nullopt;
     }
     model::Variable variable;
@@ -40,7 +40,7 @@ std::optional<model::Variable> variable_from_args(Invocation& in) {
     variable.set_path(path.empty() ? clean_path(variable.path()) : path);
     if (in.given("check-index")) variable.set_modify_index(static_cast<uint64_t>(in.number("check-index")));
     if (!variable.path().empty()) return variable;
-    usage_error(in, "The path is missing, on the command line and in the specification");
+    usage_error(in, "A path is required, either as an argument or in the specification");
     return std::nullopt;
 }
 
@@ -163,7 +163,7 @@ int var_purge(Invocation& in) {
 int var_init(Invocation& in) {
     const auto format = in.text("out");
     if (format != "hcl" && format != "json")
-        return usage_error(in, fmt::format("-out is hcl or json, found {}", quoted(format)));
+        return usage_error(in, fmt::format("-out must be hcl or json, found {}", quoted(format)));
     const auto path = in.args.empty() ? "spec.nv." + format : in.args[0];
     if (path_exists(path)) return fail(in, "File {} already exists", quoted(path));
     // Only the owner may read the file, because the user will add secrets to it.

@@ -171,7 +171,7 @@ class LockedProcess {
         }
         lost_ = true;
         next_ = mono_now() + kKillAfter;
-        in_.io.error_line(fmt::format("The lock of {} is lost; terminating the command: {}",
+        in_.io.error_line(fmt::format("The lock on {} was lost; terminating the command: {}",
                                       quoted(variable_.path()),
                                       conflict ? "it was not renewed in time" : reply.error().message()));
         signal(SIGTERM);
@@ -179,7 +179,7 @@ class LockedProcess {
 
     void release() {
         if (const auto reply = lock_request("lock-release"); !reply)
-            in_.io.warn_line(fmt::format("The lock of {} was not released and will expire: {}",
+            in_.io.warn_line(fmt::format("The lock on {} was not released and will expire: {}",
                                          quoted(variable_.path()), reply.error().message()));
     }
 
@@ -203,8 +203,8 @@ std::vector<std::string> command_of(Invocation& in, size_t first) {
 int var_lock(Invocation& in) {
     const auto format = in.text("out");
     if (format != "none" && format != "json" && format != "hcl" && format != "table")
-        return usage_error(in,
-                           fmt::format("-out is one of hcl, json, none, table, found {}", quoted(format)));
+        return usage_error(
+            in, fmt::format("-out must be one of hcl, json, none, table, found {}", quoted(format)));
     model::Variable variable;
     size_t next = 0;
     std::string path;
@@ -223,7 +223,7 @@ int var_lock(Invocation& in) {
     auto client = make_client(in);
     const auto acquired = client ? acquire(in, *client, variable) : std::nullopt;
     if (!acquired) return kExitError;
-    log_verbose(in, fmt::format("The lock of {} is held", quoted(variable.path())));
+    log_verbose(in, fmt::format("The lock on {} is already held", quoted(variable.path())));
     print_variable(in, *client, variable, format);
     // Use a short timeout, so that a hanging renewal cannot hide the loss of the lock.
     return LockedProcess(in, with_timeout(*client, kRenewTimeoutMs), std::move(variable), *acquired)

@@ -103,14 +103,15 @@ int report_conflict(Invocation& in, const model::Variable& current, uint64_t ind
             quoted(current.path()), format_duration(current.lock().ttl() + current.lock().lock_delay()));
     if (current.modify_index() == 0)
         return fail(in,
-                    "Check-and-Set conflict\n\nThere is no variable {} (any more): the check-index was {}",
+                    "Check-and-Set conflict\n\nThe variable {} does not exist, but the check-index was {}",
                     quoted(current.path()), index);
-    return fail(in,
-                "Check-and-Set conflict\n\nThe variable {} has the index {}, written {}, and the check-index "
-                "was {}.\n"
-                "To overwrite it, use -check-index={} or -force",
-                quoted(current.path()), current.modify_index(), format_time(current.modify_time()), index,
-                current.modify_index());
+    return fail(
+        in,
+        "Check-and-Set conflict\n\nThe variable {} has the modify index {} (written {}), but the check-index "
+        "was {}.\n"
+        "To overwrite it, use -check-index={} or -force",
+        quoted(current.path()), current.modify_index(), format_time(current.modify_time()), index,
+        current.modify_index());
 }
 
 std::string output_format(Invocation& in, std::string_view on_terminal, std::string_view formats) {
@@ -120,7 +121,7 @@ std::string output_format(Invocation& in, std::string_view on_terminal, std::str
     const auto known = split(formats, ' ');
     std::string wrong;
     if (std::find(known.begin(), known.end(), format) == known.end())
-        wrong = fmt::format("-out is one of {}, found {}", join(known, ", "), quoted(format));
+        wrong = fmt::format("-out must be one of {}, found {}", join(known, ", "), quoted(format));
     else if ((format == "go-template") != in.given("template"))
         wrong = "-out go-template and -template must be used together";
     if (wrong.empty()) return format;

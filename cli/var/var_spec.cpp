@@ -26,7 +26,7 @@ const std::string_view kExampleHcl = R"(# A variable, for `drover var put @spec.
 # namespace = "default"
 
 # The items are stored encrypted. Templates read them by name; names of letters,
-# digits and "_" are the easiest there.
+# digits and "_" are the easiest to use.
 items {
   user     = "alice"
   password = "change me"
@@ -65,7 +65,7 @@ Status read_spec(Invocation& in, const std::string& argument, const std::string&
 Status read_item(Invocation& in, const std::string& argument, model::Variable& variable) {
     const auto equals = argument.find('=');
     if (equals == 0 || equals == std::string::npos)
-        return make_error(Code::InvalidArgument, "An item is NAME=VALUE, found {}",
+        return make_error(Code::InvalidArgument, "Expected an item as NAME=VALUE, found {}",
                           quoted(argument.substr(0, equals)));
     const auto name = argument.substr(0, equals);
     auto value = argument.substr(equals + 1);

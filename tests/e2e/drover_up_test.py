@@ -115,7 +115,7 @@ echo $! > build/drover-up/agent.pid
 up down
 kill $!
 """)
-        self.assertIn("no agent of drover-up is running", out)
+        self.assertIn("no agent started by drover-up is running", out)
 
     def test_another_agent_at_the_address(self):
         self.checkout.write("other.py", """
@@ -134,7 +134,7 @@ python3 other.py &
 until python3 -c 'import socket; socket.create_connection(("127.0.0.1", 4646))' 2>/dev/null; do :; done
 up && exit 1 || :
 """)
-        self.assertIn("is no drover agent", out)
+        self.assertIn("another program (Nomad?) is listening", out)
         self.assertNotIn("ASKED TO CHANGE", out)
 
 

@@ -180,9 +180,9 @@ class Exec(unittest.TestCase):
                 ((alloc,), "A command is required\nFor additional help try 'drover alloc exec -help'\n"),
                 (("-e", "ab", alloc, "x"), "-e takes one character or \"none\", found \"ab\"\n"),
                 (("-i=false", "-t", alloc, "x"),
-                 "-t gives the command a terminal, which needs its input: leave out -i=false\n"),
+                 "-t cannot be combined with -i=false, because a terminal needs standard input\n"),
                 (("-task", "nosuch", alloc, "x"),
-                 "The allocation has no task \"nosuch\"; it has main\n")):
+                 "The allocation has no task \"nosuch\". Its tasks are: main\n")):
             done = self.agent.cli("alloc", "exec", *args, ok=False)
             self.assertEqual((done.returncode, done.stdout, done.stderr), (1, "", text))
 

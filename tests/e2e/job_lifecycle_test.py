@@ -161,7 +161,7 @@ class Lifecycle(OnOneAgent):
         one = agent.get("/v1/job/a/evaluations")[0]["ID"]
         self.assertEqual(agent.cli("eval", "delete", one[:8]).stdout, "Successfully deleted 1 evaluation\n")
         which = f'JobID == "b" or ID == "{placed}"'
-        self.assertIn("The filter finds 2.", agent.cli("eval", "delete", "-filter", which, stdin="n\n").stdout)
+        self.assertIn("match the filter: 2.", agent.cli("eval", "delete", "-filter", which, stdin="n\n").stdout)
         self.assertIn("deleted 1 evaluation\n", agent.cli("eval", "delete", "-filter", which, stdin="y\n").stdout)
         self.assertIn("Nothing", agent.cli("eval", "delete", "-yes", "-filter", "Nothing == 1", ok=False).stderr)
         agent.cli("operator", "scheduler", "set-config", "-pause-eval-broker=false")
@@ -258,7 +258,7 @@ class FullNode(OnOneAgent):
             agent.run_job(large(name, priority=priority))
         order = ["urgent", "z-first", "y-second", "x-third"]
         wait_for("all have their places", lambda: self.places(*order) == [1, 2, 3, 4])
-        self.assertIn("Place 3 of 4 in the queue", agent.cli("job", "status", "y-second").stdout)
+        self.assertIn("Position 3 of 4 in the batch queue", agent.cli("job", "status", "y-second").stdout)
         for before, name in zip(["holder"] + order, order):
             agent.cli("job", "stop", "-detach", before)
             agent.wait_running(name, 1)
@@ -280,7 +280,7 @@ class FullNode(OnOneAgent):
         path = agent.job_file(json.dumps(part("long", 20, 3)), "long.json")
         planned = agent.cli("job", "plan", "-json", "-explain", path, ok=False).stdout
         self.assertIn("reserved for a job ahead in the queue", planned)
-        self.assertRegex(planned, r"place 2 in the queue.*\nExpected start: .*\((4h59m|5h)")
+        self.assertRegex(planned, r"position 2 in the batch queue.*\nExpected start: .*\((4h59m|5h)")
         agent.run_job(part("long", 20, 3))
         agent.run_job(part("short", 20, 1))
         agent.wait_running("short", 1)
@@ -293,7 +293,7 @@ class FullNode(OnOneAgent):
 
     def test_a_gang_that_can_never_fit_reserves_no_capacity(self) -> None:
         self.agent.run_job(large("ring", count=2, Gang="all"))
-        wait_for("it waits", lambda: "can never fit" in self.agent.cli("job", "status", "ring").stdout)
+        wait_for("it waits", lambda: "cannot fit" in self.agent.cli("job", "status", "ring").stdout)
         self.assertIn("room for 1 of its 2 allocations", self.agent.cli("job", "status", "ring").stdout)
         self.agent.run_job(large("single"))
         self.agent.wait_running("single", 1)
@@ -314,7 +314,7 @@ class Simulation(unittest.TestCase):
         short = agent_cli.cli("sim", "-nodes", "1", "-memory", "1000", "-for", "5m", "-jobs", jobs, ok=False)
         self.assertEqual(short.returncode, 2)
         self.assertRegex(short.stdout, r"web +service +1 +1 +1 +never")
-        self.assertIn("600 MB asked, 400 MB free", short.stdout)
+        self.assertIn("600 MB requested, 400 MB free", short.stdout)
         self.assertIn("-nodes is 0", agent_cli.cli("sim", "-nodes", "0", "-jobs", jobs, ok=False).stderr)
 
 

@@ -66,7 +66,7 @@ class Namespaces(unittest.TestCase):
         followed = cli("job", "run", second, ok=False)
         self.assertEqual(followed.returncode, 2)
         self.assertIn(why, followed.stdout)
-        self.assertIn('waiting for room in quota "small"', cli("job", "status", "-namespace", "team", "second").stdout)
+        self.assertIn('waiting for capacity in quota "small"', cli("job", "status", "-namespace", "team", "second").stdout)
         self.assertIn("20 / 30", cli("namespace", "status", "team").stdout)
 
         self.agent.kill9()  # the blocked evaluation must survive a restart

@@ -174,12 +174,12 @@ class RemoteAccess(unittest.TestCase):
         (tree / "deep/a b").chmod(0o4750)
         (tree / "nothing").touch()
         (tree / "link").symlink_to(self.file)
-        self.assertIn("Left out", self.cli("alloc", "cp", str(tree), f"{self.host}:t/local").stderr)
+        self.assertIn("Skipped", self.cli("alloc", "cp", str(tree), f"{self.host}:t/local").stderr)
         local = self.there / "t/local"
         self.assertEqual((local / "tree/deep/a b").stat().st_mode & 0o7777, 0o750)
         self.assertEqual({path.owner() for path in local.rglob("*")}, {"nobody"})
         (local / "tree/out").symlink_to(self.file)
-        self.assertIn("Left out", self.cli("alloc", "cp", "-job", "host:t/local/tree", f"{self.here}/back").stderr)
+        self.assertIn("Skipped", self.cli("alloc", "cp", "-job", "host:t/local/tree", f"{self.here}/back").stderr)
         back = self.here / "back"
         self.assertEqual(sorted(str(path.relative_to(back)) for path in back.rglob("*")),
                          ["deep", "deep/a b", "deep/empty", "nothing"])
@@ -230,7 +230,7 @@ class RemoteAccess(unittest.TestCase):
             (self.here / name).mkdir()
         (self.here / "tmp/sub").symlink_to(self.here / "outside")
         (self.here / "tmp/a").symlink_to(self.file)
-        self.refused('enter "sub" in the destination', "cp", f"{self.host}:t/tmp", str(self.here))
+        self.refused('open directory "sub" in the destination', "cp", f"{self.host}:t/tmp", str(self.here))
         self.assertEqual((os.listdir(self.here / "outside"), self.file.read_text(), (self.here / "tmp/a").read_text()),
                          ([], "text", "of the task"))
 

@@ -53,7 +53,7 @@ class Runs(unittest.TestCase):
         shown = self.team.cli("runs", "swe").stdout
         self.assertRegex(shown, r"Submitter += alice\nOutcome += failed\nExit Code += 7\n")
         self.assertRegex(shown, r"\n1 +\w+ +failed +7 +2 .*\n2 +\w+ +cancelled ")
-        self.assertIn("have been collected", shown)
+        self.assertIn("have been garbage-collected", shown)
         rows = csv.DictReader(io.StringIO(self.team.cli("runs", "-mine", "-csv").stdout))
         exported = [(row["job"], row["team"], row["status"], row["count"]) for row in rows]
         self.assertIn(("sweep", "vision", "failed", "4"), exported)

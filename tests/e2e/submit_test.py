@@ -116,9 +116,9 @@ class DevAgent(SubmitCase):
     def test_followers_wait_in_the_queue(self) -> None:
         first = self.occupy()
         run = self.start("submit", *MOST_MEMORY, "echo", "at last")
-        run.reported("Place 1 of 1 in the queue")
+        run.reported("Position 1 of 1 in the queue")
         logs = self.start("job", "logs", "-f", run.run_id())
-        logs.reported("Place 1 of 1 in the queue")
+        logs.reported("Position 1 of 1 in the queue")
         alloc_logs = self.start("alloc", "logs", "-f", "-job", run.run_id())
         alloc_logs.reported("Waiting for job")
         self.cancel(first)

@@ -69,9 +69,9 @@ class VarLock(unittest.TestCase):
         for each in (holder, impatient):
             each.expect("command started")
         self.agent.kill9()
-        holder.expect("is lost")
+        holder.expect("was lost")
         self.assertGreater(time.monotonic() - started, 13, "the TTL, counted from the first missed renewal")
-        impatient.expect("is lost")
+        impatient.expect("was lost")
         self.assertEqual((holder.finish(), impatient.finish()), (1, 1))
 
 

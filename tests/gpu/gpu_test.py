@@ -201,7 +201,7 @@ class EightH200(Machines):
         agent = self.machine('replicas = 2\n shared_gpu_ids = ["GPU-5"]')
         self.submit(agent, "replicas", count=3, Name="nvidia/gpu/NVIDIA H200 shared")
         allocs = agent.wait_running("replicas", 2)
-        self.assertIn("1 asked, 0 free on 1 node", self.blocked_status(agent, "replicas"))
+        self.assertIn("1 requested, 0 free on 1 node", self.blocked_status(agent, "replicas"))
         pids = [self.logs(agent, alloc).split()[1] for alloc in allocs]
         self.change(agent, "uuid=GPU-5 ", f"uuid=GPU-5 processes={pids[0]}:700,{pids[1]}:900 ")
 
@@ -215,7 +215,7 @@ class EightH200(Machines):
         agent = self.machine()
         self.submit(agent, "six", 1, {"Cores": 1, "NUMA": {"Affinity": "require", "Devices": ["nvidia/gpu"]}}, Count=6)
         self.assertRegex(self.blocked_status(agent, "six"),
-                         r"6 asked, 4 free on 1 node \(node \S+ has 6 free, but 2 on another NUMA node\)")
+                         r"6 requested, 4 free on 1 node \(node \S+ has 6 free, but 2 on another NUMA node\)")
         with open(os.path.join(EXAMPLES, "..", "gpu.nomad.hcl")) as example:
             text = example.read()
         done = agent.cli("job", "plan", agent.job_file(text.replace('"16 GiB"', '"16 GHz"')), ok=False)
