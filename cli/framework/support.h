@@ -67,7 +67,7 @@ size_t id_length(const Invocation& in);  // of shown UUIDs: -verbose or not
 std::optional<std::string> id_query(Invocation& in, std::string_view typed);
 bool id_begins_with(std::string_view id, std::string_view typed);
 
-// The full id of what a prefix names.
+// The full id of what a prefix names. resolve_node() also accepts a unique node name.
 std::optional<std::string> resolve_alloc(Invocation& in, api::Client& client, const std::string& prefix);
 std::optional<std::string> resolve_eval(Invocation& in, api::Client& client, const std::string& prefix);
 std::optional<std::string> resolve_node(Invocation& in, api::Client& client, const std::string& prefix);

@@ -308,10 +308,10 @@ int volume_detach(Invocation& in) {
             for (const auto& node : *named)
                 if (volume.attached_to().contains(node.id())) nodes.push_back(node.id());
     if (nodes.size() != 1)
-        return fail(
-            in,
-            "Volume {} is attached to {} nodes whose ID begins with {}: `drover volume status` lists them",
-            quoted(volume.id()), nodes.size(), quoted(in.args[1]));
+        return fail(in,
+                    "Volume {} is attached to {} nodes with the name or ID prefix {}: `drover volume status` "
+                    "lists them",
+                    quoted(volume.id()), nodes.size(), quoted(in.args[1]));
     if (const auto sent = client->erase(csi_path(volume.id(), "/detach"), {{"node", nodes[0]}}); !sent)
         return fail(in, "Error detaching volume: {}", sent.error().message());
     in.io.line(fmt::format("Volume {} is being detached from node {}", quoted(volume.id()),

@@ -133,6 +133,11 @@ class Cluster(InFolder):
     def top(self, *args: str) -> "list[list[str]]":
         return [re.split(r"  +", line) for line in self.agent.cli("top", *args).stdout.splitlines()[3:]]
 
+    def test_a_node_is_selected_by_name(self) -> None:
+        node = self.agent.get("/v1/nodes")[0]["ID"]
+        self.assertIn(node, self.agent.cli("node", "status", "-verbose", "first").stdout)
+        self.assertIn("No node(s)", self.agent.cli("node", "status", "second", ok=False).stderr)
+
     def test_top(self) -> None:
         def measured() -> "list[list[str]]":
             rows = self.top("-sort", "memory")
