@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "cli/output/show.h"
 #include "cli/testing/fake_agent.h"
+#include "proto/cluster/scaling.pb.h"
 
 namespace drover::cli {
 namespace {
@@ -99,6 +100,16 @@ TEST_F(StatusTest, AnAllocationsVolumesAndStaticPorts) {
     shows(text, "\n\nHost Volumes:\nID     Read Only\nfiles  false\n\nTask Events:\n");
 }
 
+TEST_F(StatusTest, ScalingOrRevertingWithoutAnEvaluationIsConfirmed) {
+    cluster::JobListResponse list;
+    list.add_jobs()->set_id("nightly");
+    answer<cluster::ListRequest>("Job.List", list);
+    answer<cluster::JobScaleRequest>("Scaling.Scale", cluster::JobRegisterResponse());
+    answer<cluster::JobRevertRequest>("Job.Revert", cluster::JobRegisterResponse());
+    shows(output({"job", "scale", "nightly", "g", "2"}), "Scaled group \"g\" of job \"nightly\" to 2.");
+    EXPECT_EQ(output({"job", "revert", "nightly", "1"}), "Reverted job \"nightly\" to version 1\n");
+}
+
 TEST_F(StatusTest, AJobsNextRescheduleOfEachGroup) {
     testing::Console now;
     cluster::JobListResponse list;
@@ -154,8 +165,8 @@ TEST(PlacementFailures, TellWhatWasAskedForAndWhatTheNodesHave) {
     port.add_found("taken by job web");
     EXPECT_EQ(metrics_text(metrics, false, ""),
               "* Dimension \"memory\" exhausted on 4 nodes\n"
-              "* memory: 512 MB asked, 310 MB free on the best of 4 nodes\n"
-              "* device gpu: 2 asked, 0 free on 1 node\n"
+              "* memory: 512 MB requested, 310 MB free on the best of 4 nodes\n"
+              "* device gpu: 2 requested, 0 free on 1 node\n"
               "* ${attr.kernel.name} = plan9: found linux, darwin\n"
               "* port 80: taken by job web");
 }

@@ -35,7 +35,8 @@ std::string policies_table(const std::vector<model::ScalingPolicy>& policies, si
 
 int job_scale(Invocation& in) {
     const auto count = parse_int(in.args.back());
-    if (!count || *count < 0) return fail(in, "The count must be a number, found {}", quoted(in.args.back()));
+    if (!count || *count < 0)
+        return fail(in, "The count must be a non-negative integer, found {}", quoted(in.args.back()));
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");
@@ -64,6 +65,10 @@ int job_scale(Invocation& in) {
                                           {{"namespace", name->namespace_name}});
     if (!sent) return fail(in, "Error submitting scaling request: {}", sent.error().message());
     print_warnings(in, response.warnings());
+    // Periodic and parameterized jobs get no evaluation.
+    if (response.eval_id().empty())
+        in.io.line(fmt::format("Scaled group {} of job {} to {}. The count applies to future child jobs.",
+                               quoted(group), quoted(name->id), *count));
     return follow(in, *client, response.eval_id());
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/strings.h"
+#include "cli/framework/node_lookup.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/show.h"
@@ -302,11 +303,15 @@ int volume_detach(Invocation& in) {
     std::vector<std::string> nodes;
     for (const auto& [node, state] : volume.attached_to())
         if (id_begins_with(node, in.args[1])) nodes.push_back(node);
+    if (nodes.empty())
+        if (const auto named = nodes_named(*client, in.args[1]))
+            for (const auto& node : *named)
+                if (volume.attached_to().contains(node.id())) nodes.push_back(node.id());
     if (nodes.size() != 1)
-        return fail(
-            in,
-            "Volume {} is attached to {} nodes whose ID begins with {}: `drover volume status` lists them",
-            quoted(volume.id()), nodes.size(), quoted(in.args[1]));
+        return fail(in,
+                    "Volume {} is attached to {} nodes with the name or ID prefix {}: `drover volume status` "
+                    "lists them",
+                    quoted(volume.id()), nodes.size(), quoted(in.args[1]));
     if (const auto sent = client->erase(csi_path(volume.id(), "/detach"), {{"node", nodes[0]}}); !sent)
         return fail(in, "Error detaching volume: {}", sent.error().message());
     in.io.line(fmt::format("Volume {} is being detached from node {}", quoted(volume.id()),
