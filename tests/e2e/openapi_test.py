@@ -209,7 +209,8 @@ class Responses(unittest.TestCase):
             self.wait("/v1/client/identity")
             self.wait("/v1/node/{node_id}/devices")
             self.get("/v1/", "nodes?resources=true&os=true", "node/{node_id}", "node/{node_id}/allocations",
-                     "node/{node_id}/devices", "client/stats", "client/identity", "client/gc", "plugins")
+                     "node/{node_id}/devices", "client/stats", "client/identity", "client/gc", "plugins",
+                     "plugins/versions")
             self.call("PUT /v1/client/metadata", {"Meta": {"rack": "r1", "connect.log_level": None}})
             self.call("GET /v1/client/metadata")
             wait_for("the GPU", lambda: "GPU-0" in str(self.agent.get(f"/v1/node/{self.ids['node_id']}/devices")))
