@@ -4,7 +4,8 @@
 
     bench/request_cost.py [COUNT]    prints a table for COUNT (default 1,000) and 10 * COUNT (uses build/release)
 
-Each server has that many dispatched jobs, service jobs, evaluations, deployments, allocations, tokens and variables.
+Each server has that many dispatched jobs, service jobs, evaluations, deployments, allocations, tokens, variables,
+run records, service instances and finished periodic runs, and a tenth as many host volumes.
 Runs alternate between the servers, and each figure is a median. A ratio near 1 means a constant cost. Needs root.
 """
 import contextlib
@@ -25,6 +26,7 @@ from drover import Agent, job, task, wait_for  # noqa: E402
 from token_agent import TokenAgent  # noqa: E402
 
 PAIRS, REQUESTS = 5, 20
+YEARLY, EVERY_SECOND = "0 0 1 1 *", "* * * * * * *"
 CONFIG = """
 log_level = "warn"
 acl { enabled = true }
@@ -34,35 +36,80 @@ server { heartbeat_grace = "1h" }
 """
 LISTS = ("jobs?", "jobs?reverse=true", "jobs/statuses?", "jobs/statuses?include_children=true&namespace=*",
          "evaluations?", "evaluations?reverse=true&namespace=*", "allocations?", "deployments?", "acl/tokens?",
-         "vars?", "vars?reverse=true")
+         "vars?", "vars?reverse=true", "runs?", "runs?namespace=*")
+LOOKUPS = ("service/web?namespace=*", "services?namespace=*&prefix=web")
+SERVICES_PER_ALLOCATION, VOLUMES_PER_NODE_MAX = 100, 1000
 
 
 class FilledServer:
     def __init__(self, agent: TokenAgent, count: int, writes: list[str]) -> None:
         self.agent = agent.start(ready=False)
+        self.count = count
         self.ids = itertools.count()
         agent.token = wait_for("ACL bootstrap", lambda: agent.put("/v1/acl/bootstrap"))["SecretID"]
         self.connection = http.client.HTTPConnection(agent.ip, agent.http)
-        self.add_node()
+        self.add_node(count)
         # Children have no allocations, so that they finish at once.
         self.call("jobs", {"Job": job("parent", [task()], "batch", count=0) | {"ParameterizedJob": {}}})
         for _ in range(count):
             for name in writes:
                 WRITES[name](self)
-        wait_for("an empty queue", lambda: agent.get("/v1/evaluations/count?status=pending")["Count"] == 0)
+        self.wait_until_idle()
 
-    def add_node(self) -> None:
-        """Registers a node and kills its agent, so that allocations are placed but start no processes."""
+    def wait_until_idle(self) -> None:
+        wait_for("an empty queue", lambda: self.agent.get("/v1/evaluations/count?status=pending")["Count"] == 0)
+
+    def add_periodic_runs(self) -> None:
+        self.connection.close()  # it may have timed out
+        self.set_schedule(YEARLY, 0)
+        for _ in range(self.count):
+            self.call("job/cron/periodic/force", {})
+        self.wait_until_idle()
+
+    def add_node(self, count: int) -> None:
+        """Fills a node and kills its agent, so that later allocations are placed but start no processes."""
         with contextlib.ExitStack() as stack:
             client = Agent("client { disk_free_mb = 10000000 }", server=False, servers=[f"127.0.0.1:{self.agent.rpc}"])
             stack.push(client)
             client.start(ready=False)
             wait_for("a node", lambda: any(node["Status"] == "ready" and client.driver_healthy(node, "raw_exec")
                                            for node in self.agent.get("/v1/nodes")))
+            node = self.call("nodes")[0]["ID"]
+            for number in range(min(count // 10, VOLUMES_PER_NODE_MAX)):
+                self.call("volume/host/register",
+                          {"Volume": {"Name": f"volume-{number}", "NodeID": node, "HostPath": str(client.dir)}})
+            self.add_services("web", ["web"], 1)
+            self.add_services("other", [f"other-{number}" for number in range(SERVICES_PER_ALLOCATION)],
+                              max(1, count // SERVICES_PER_ALLOCATION))
             client.kill9()
 
-    def call(self, path: str, body: Any = None) -> Any:
-        self.connection.request("GET" if body is None else "PUT", f"/v1/{path}",
+    def add_services(self, job_id: str, names: list[str], count: int) -> None:
+        services = [{"Name": name, "Provider": "nomad"} for name in names]
+        self.call("jobs", {"Job": job(job_id, [task()], count=count, Services=services)})
+        wait_for("the services", lambda: len(self.call(f"job/{job_id}/services")) == count * len(names))
+
+    def set_schedule(self, spec: str, count: int) -> None:
+        periodic = {"Spec": spec, "SpecType": "cron", "Enabled": True, "ProhibitOverlap": True}
+        self.call("jobs", {"Job": job("cron", [task()], "batch", count=count) | {"Periodic": periodic}})
+
+    def start_skipping_launches(self) -> None:
+        """Launches every second. The first run never ends, so prohibit_overlap skips the others."""
+        self.connection.close()  # it may have timed out
+        self.set_schedule(EVERY_SECOND, 1)
+        wait_for("a run", lambda: any(self.call("job/cron/summary")["Children"][status]
+                                      for status in ("Pending", "Running")))
+
+    def register_and_purge(self) -> None:
+        self.call("jobs", {"Job": job("purged", [task()], count=0)})
+        self.call("job/purged?purge=true", method="DELETE")
+
+    def scan_health(self) -> None:
+        """Changes the state, so that the server cannot reuse its last scan."""
+        self.call("var/changed", {"Items": {"key": str(next(self.ids))}})
+        self.call("problems?namespace=*")
+
+    def call(self, path: str, body: Any = None, method: str = "") -> Any:
+        self.connection.request(method or ("GET" if body is None else "PUT"), f"/v1/{path}",
                                 None if body is None else json.dumps(body), {"X-Nomad-Token": self.agent.token})
         response = self.connection.getresponse()
         text = response.read()
@@ -74,13 +121,14 @@ class FilledServer:
         if (rows := len(self.call(f"{path}&per_page=10"))) != 10:
             raise RuntimeError(f"{path}: {rows} rows, expected 10")
 
-    def cpu_ms(self, request: "Callable[[FilledServer], object]") -> float:
+    def cpu_ms(self, request: "Callable[[FilledServer], object]", requests: int, pause: float) -> float:
         clock = ~self.agent.process.pid << 3 | 2  # as clock_getcpuclockid(3) computes it
         self.connection.close()  # it may have timed out
+        time.sleep(pause)
         before = time.clock_gettime(clock)
-        for _ in range(REQUESTS):
+        for _ in range(requests):
             request(self)
-        return (time.clock_gettime(clock) - before) * 1000 / REQUESTS
+        return (time.clock_gettime(clock) - before) * 1000 / requests
 
 
 WRITES: dict[str, Callable[[FilledServer], object]] = {
@@ -91,8 +139,9 @@ WRITES: dict[str, Callable[[FilledServer], object]] = {
 }
 
 
-def compare(name: str, servers: list[FilledServer], request: Callable[[FilledServer], object]) -> None:
-    pairs = [[server.cpu_ms(request) for server in servers] for _ in range(PAIRS)]
+def compare(name: str, servers: list[FilledServer], request: Callable[[FilledServer], object],
+            requests: int = REQUESTS, pause: float = 0) -> None:
+    pairs = [[server.cpu_ms(request, requests, pause) for server in servers] for _ in range(PAIRS)]
     small, large = (statistics.median(column) for column in zip(*pairs))
     print(f"| {name} | {small:.2f} | {large:.2f} | {statistics.median(b / a for a, b in pairs):.1f} |", flush=True)
 
@@ -110,10 +159,22 @@ def main() -> None:
     with filled_servers(count, ["dispatch with an idempotency token", "create a token"]) as servers:
         compare("`metrics`", servers, lambda server: server.call("metrics"))
     with filled_servers(count, list(WRITES)) as servers:
+        for server in servers:
+            server.add_periodic_runs()
         for path in LISTS:
             compare(f"`{path.rstrip('?')}`", servers, lambda server: server.read_page(path))
+        for path in LOOKUPS:
+            compare(f"`{path}`", servers, lambda server: server.call(path))
+        compare("a parent's row in `jobs/statuses`", servers,
+                lambda server: server.call("jobs/statuses", {"Jobs": [{"ID": "parent"}]}, "POST"))
+        # The pause outlasts the reuse of a scan, which is ten times its duration.
+        compare("`problems` after a write", servers, FilledServer.scan_health, requests=1, pause=1)
+        compare("register and purge a job", servers, FilledServer.register_and_purge)
         for name, write in WRITES.items():
             compare(name, servers, write)
+        for server in servers:
+            server.start_skipping_launches()
+        compare("a second with a skipped `prohibit_overlap` launch", servers, lambda _: time.sleep(1), requests=1)
 
 
 if __name__ == "__main__":

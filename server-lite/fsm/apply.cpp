@@ -119,7 +119,7 @@ Status mark_version(StateWriter& w, const cmd::JobVersionMark& mark) {
     }
     if (tagged != versions.end() && (*tagged)->version() != found->version())
         return make_error(Code::InvalidArgument,
-                          "version {} of job {:?} has the tag {:?} already: unset it first",
+                          "version {} of job {:?} already has the tag {:?}: unset it first",
                           (*tagged)->version(), mark.job_id(), name);
     auto job = *found;
     job.clear_version_tag();
@@ -141,7 +141,7 @@ Status scheduler_config(StateWriter& w, const cmd::SchedulerConfigSet& command) 
 Status autopilot_set(StateWriter& w, const cmd::AutopilotSet& command) {
     const auto& before = w.state().autopilot();
     if (command.check() && before.modify_index() != command.cas_index())
-        return make_error(Code::Aborted, "the autopilot's configuration was changed in the meantime");
+        return make_error(Code::Aborted, "the autopilot configuration was changed in the meantime");
     auto now = std::make_shared<model::AutopilotConfiguration>(command.config());
     now->set_create_index(before.create_index() ? before.create_index() : w.index());
     now->set_modify_index(w.index());
@@ -379,7 +379,8 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::KIND_NOT_SET:
             break;
     }
-    return make_error(Code::Unimplemented, "a command that this version does not know: use a newer drover");
+    return make_error(Code::Unimplemented,
+                      "this version does not support the log command: use a newer drover");
 }
 
 }  // namespace
@@ -406,7 +407,7 @@ Status apply_in_place(State& state, uint64_t index, cmd::Command& command, Chang
     state.index = index;
     auto request_id = command.request_id();
     if (const auto before = state.done_at(request_id))
-        return make_error(Code::AlreadyExists, "log entry {} has done this request", *before);
+        return make_error(Code::AlreadyExists, "log entry {} has already applied this request", *before);
     if (const auto& ns = command.in_namespace(); !ns.empty() && !state.namespaces.get(ns))
         return make_error(Code::InvalidArgument, "nonexistent namespace \"{}\"", ns);
     auto status = dispatch(writer, command);

@@ -21,10 +21,9 @@ void erase_where(List& list, Which which) {
 
 Status check_csi_unused(const CSIVolume& volume) {
     if (!volume.claims().empty())
-        return make_error(Code::FailedPrecondition,
-                          "volume {:?} is in use by {} allocations, first {} of job {:?}", volume.id(),
-                          volume.claims_size(), short_id(volume.claims(0).alloc_id()),
-                          volume.claims(0).job_id());
+        return make_error(Code::FailedPrecondition, "volume {:?} is in use by {} allocation{} {} of job {:?}",
+                          volume.id(), volume.claims_size(), volume.claims_size() == 1 ? ":" : "s, including",
+                          short_id(volume.claims(0).alloc_id()), volume.claims(0).job_id());
     if (!volume.attachments().empty())
         return make_error(Code::FailedPrecondition, "volume {:?} is still being detached from node {}",
                           volume.id(), short_id(volume.attachments(0).node_id()));
@@ -37,12 +36,13 @@ Status merge_csi_volume(const State& state, const CSIVolume* before, CSIVolume& 
     if (!before) return {};
     if (before->plugin_id() != volume.plugin_id() || before->external_id() != volume.external_id())
         return make_error(Code::InvalidArgument,
-                          "volume {:?} is {:?} of plugin {:?}: deregister it before reusing its ID",
+                          "volume {:?} is already registered with external ID {:?} and plugin {:?}: "
+                          "deregister it before reusing its ID",
                           volume.id(), before->external_id(), before->plugin_id());
     for (const auto& claim : before->claims())
         if (!model::csi_allows(volume, claim.mode()))
             return make_error(Code::FailedPrecondition,
-                              "allocation {} uses volume {:?} as {}: that capability must stay",
+                              "allocation {} uses volume {:?} as {}: that capability cannot be removed",
                               short_id(claim.alloc_id()), volume.id(), claim.mode().access_mode());
     volume.set_create_time(before->create_time());
     volume.set_node_expansion(volume.node_expansion() || before->node_expansion());

@@ -19,9 +19,8 @@ void put_launch(StateWriter& w, const model::Job& job, int64_t at, const std::st
 }
 
 JobPtr unfinished_child(const State& state, const model::Job& parent) {
-    for (const auto& child : state.job_children(parent.namespace_(), parent.id()))
-        if (child->status() != model::kJobStatusDead) return child;
-    return nullptr;
+    const auto children = state.unfinished_children(parent.namespace_(), parent.id());
+    return children.empty() ? nullptr : children.front();
 }
 
 void skip_launch(StateWriter& w, const cmd::PeriodicLaunch& last, int64_t at, const model::Job& unfinished) {
@@ -80,11 +79,11 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
         put_launch(w, *parent, launch.child_at());
     }
     if (!parent || parent->stop())
-        return make_error(Code::FailedPrecondition, "job \"{}\" was stopped just now", child.parent_id());
+        return make_error(Code::FailedPrecondition, "job \"{}\" has just been stopped", child.parent_id());
     const auto token =
         Jobs::token_key(child.namespace_(), child.parent_id(), child.dispatch_idempotency_token());
     if (const auto same = state.jobs.in(Jobs::ByIdempotencyToken, token); !same.empty())
-        return make_error(Code::FailedPrecondition, "job \"{}\" has this idempotency token",
+        return make_error(Code::FailedPrecondition, "job \"{}\" already has this idempotency token",
                           same.front()->id());
     if (child.id().empty()) {
         child.set_id(periodic_id(state, *parent, launch.child_at()));

@@ -11,8 +11,8 @@ Status check_defaults(const State& state, const cmd::LoginChange& change) {
         if (method.default_())
             state.auth_methods.each([&](std::string_view name, const RowPtr<AuthMethods>& other) {
                 if (other->default_() && name != method.name())
-                    status = make_error(Code::InvalidArgument,
-                                        "auth method \"{}\" is the default one already", name);
+                    status =
+                        make_error(Code::InvalidArgument, "auth method \"{}\" is already the default", name);
             });
     return status;
 }

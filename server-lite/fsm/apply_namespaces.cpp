@@ -12,8 +12,8 @@ Status namespace_change(StateWriter& w, const cmd::NamespaceChange& change) {
     for (const auto& quota : change.quotas()) new_quotas.insert(quota.name());
     for (const auto& one : change.namespaces())
         if (!new_quotas.contains(one.quota()) && !state.quotas.get(one.quota()))
-            return make_error(Code::InvalidArgument, "namespace \"{}\": there is no quota \"{}\"", one.name(),
-                              one.quota());
+            return make_error(Code::InvalidArgument, "namespace \"{}\": quota \"{}\" does not exist",
+                              one.name(), one.quota());
     for (const auto& name : change.removed_namespaces()) {
         if (name == model::kNamespaceDefault)
             return make_error(Code::InvalidArgument, "can not delete default namespace");

@@ -90,8 +90,9 @@ Status node_drain(StateWriter& w, const cmd::NodeDrain& command) {
         for (const auto& record : w.state().node_allocs(command.node_id()))
             if (record->alloc->create_index() > command.decided_at() && !model::terminal(*record->alloc) &&
                 record->job->type() != model::kJobTypeSystem)
-                return make_error(Code::FailedPrecondition, "allocation {} was placed on node {} meanwhile",
-                                  record->alloc->id(), command.node_id());
+                return make_error(Code::FailedPrecondition,
+                                  "allocation {} was placed on node {} in the meantime", record->alloc->id(),
+                                  command.node_id());
     auto node = *existing;
     auto& last = *node.mutable_last_drain();
     last.set_updated_at(w.time());
@@ -128,7 +129,8 @@ Status node_eligibility(StateWriter& w, const cmd::NodeEligibility& command) {
     const auto existing = w.state().node(command.node_id());
     if (!existing) return make_error(Code::NotFound, "node not found");
     if (existing->has_drain_strategy() && command.eligibility() == model::kNodeEligible)
-        return make_error(Code::InvalidArgument, "node {} is draining: end that first (node drain -disable)",
+        return make_error(Code::InvalidArgument,
+                          "node {} is draining: stop the drain first with `drover node drain -disable`",
                           command.node_id());
     auto node = *existing;
     node.set_scheduling_eligibility(command.eligibility());

@@ -249,7 +249,7 @@ Status node_inventory(StateWriter& w, const model::NodeInventory& inventory) {
     if (!found) return Error(Code::NotFound, "node not found");
     const bool first = owes_inventory(state, *found);
     if (first && inventory.restore_index() != state.restored)
-        return Error(Code::Aborted, "the inventory is not for the last restore");
+        return Error(Code::Aborted, "the inventory is not for the latest restore");
     if (!state.last_restore) return {};
     auto node = *found;
     if (first) {

@@ -11,7 +11,7 @@ constexpr std::string_view kActive = "active", kInactive = "inactive", kRekeying
 using cmd::VariableChange;
 
 Error not_active(std::string_view key_id) {
-    return make_error(Code::FailedPrecondition, "root key {} is not the active one any more", key_id);
+    return make_error(Code::FailedPrecondition, "root key {} is no longer active", key_id);
 }
 
 // Fails with Aborted if the check-and-set index or the variable's lock forbids the change. API users do not
@@ -147,7 +147,7 @@ Status root_key_remove(StateWriter& w, const cmd::RootKeyRemove& command) {
     const auto found = w.state().root_keys.get(command.key_id());
     if (!found) return make_error(Code::NotFound, "root key {} not found", command.key_id());
     if (found->state() == kActive)
-        return make_error(Code::FailedPrecondition, "root key {} is the active one: rotate first",
+        return make_error(Code::FailedPrecondition, "root key {} is active: rotate the keyring first",
                           command.key_id());
     if (const auto ca = w.state().cluster_ca.get(""); ca && ca->root_key_id() == command.key_id())
         return make_error(
@@ -157,9 +157,9 @@ Status root_key_remove(StateWriter& w, const cmd::RootKeyRemove& command) {
     const auto used = w.state().variables.in(Variables::ByRootKey, command.key_id()).size();
     if (used > 0 && !command.force())
         return make_error(Code::FailedPrecondition,
-                          "root key {} is in use: it encrypts {} variable(s). Rotate with -full first, or "
-                          "use -force and lose them",
-                          command.key_id(), used);
+                          "root key {} is in use: it encrypts {} variable{}. Rotate with -full first, or "
+                          "use -force and lose the data",
+                          command.key_id(), used, used == 1 ? "" : "s");
     w.remove<RootKeys>(command.key_id());
     // The signing key remains to verify identities that are still in use, unless the removal is forced.
     if (command.force()) w.remove<SigningKeys>(command.key_id());

@@ -59,7 +59,7 @@ Status upsert_volume(StateWriter& w, model::HostVolume volume) {
                               short_id(volume.node_id()), others.size());
         for (const auto& other : others)
             if (other->name() == volume.name() && other->namespace_() == volume.namespace_())
-                return make_error(Code::FailedPrecondition, "node {} has a volume {:?} already: {}",
+                return make_error(Code::FailedPrecondition, "node {} already has a volume named {:?}: {}",
                                   short_id(volume.node_id()), volume.name(), other->id());
     }
     put_volume(w, std::move(volume));
@@ -79,9 +79,9 @@ Status delete_volume(StateWriter& w, const cmd::VolumeChange& change) {
         return {};
     }
     if (const auto users = blocking_allocs(w, volume); !users.empty())
-        return make_error(Code::FailedPrecondition,
-                          "volume {} is in use by {} allocations, first {} of job {:?}", volume.id(),
-                          users.size(), short_id(users[0]->alloc->id()), users[0]->alloc->job_id());
+        return make_error(Code::FailedPrecondition, "volume {} is in use by {} allocation{} {} of job {:?}",
+                          volume.id(), users.size(), users.size() == 1 ? ":" : "s, including",
+                          short_id(users[0]->alloc->id()), users[0]->alloc->job_id());
     if (change.force() || volume.plugin_id().empty() || !w.state().node(volume.node_id())) {
         remove_volume(w, volume);
         return {};

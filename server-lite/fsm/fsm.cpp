@@ -40,9 +40,9 @@ Status Fsm::apply(Batch& batch, const raft::Entry& entry) {
     cmd::Command parsed;
     auto& command = proposed ? *proposed : parsed;
     if (!proposed && !parsed.ParseFromArray(entry.command.data(), static_cast<int>(entry.command.size())))
-        return make_error(Code::DataLoss, "the command cannot be read");
+        return make_error(Code::DataLoss, "cannot parse the log command");
     if (command.has_decided_on() && command.decided_on() != state.restored)
-        return make_error(Code::Aborted, "another state has been restored since this was decided");
+        return make_error(Code::Aborted, "a snapshot was restored after this change was prepared");
     if (command.has_restore()) return apply_restore(batch, entry.index, std::move(command));
     return apply_in_place(state, index, command, batch.changes);
 }
@@ -50,7 +50,7 @@ Status Fsm::apply(Batch& batch, const raft::Entry& entry) {
 Status Fsm::Incoming::add(const std::string& bytes) {
     auto added = reader.add(ParsedRecord(bytes));
     if (!added)
-        return std::move(added).context(fmt::format("record {} of a state that is restored", records));
+        return std::move(added).context(fmt::format("record {} of the snapshot being restored", records));
     ++records;
     return {};
 }
@@ -62,7 +62,7 @@ Status Fsm::apply_restore(Batch& batch, uint64_t entry, cmd::Command command) {
         return {};
     }
     if (const auto before = batch.state->done_at(command.request_id()))
-        return make_error(Code::AlreadyExists, "log entry {} has done this request", *before);
+        return make_error(Code::AlreadyExists, "log entry {} has already applied this request", *before);
     if (step.rolled_back()) {
         incoming_ = Incoming{step.id(), 0, StateReader()};
         DROVER_CHECK(write_state(*batch.state, [this](std::string_view record) {
@@ -70,9 +70,10 @@ Status Fsm::apply_restore(Batch& batch, uint64_t entry, cmd::Command command) {
         }));
     }
     if (!incoming_ || incoming_->id != step.id())
-        return make_error(Code::Aborted, "another restore has begun since");
+        return make_error(Code::Aborted, "another restore has started in the meantime");
     if (incoming_->records != step.before())
-        return make_error(Code::Aborted, "{} records have come, not {}", incoming_->records, step.before());
+        return make_error(Code::Aborted, "wrong number of snapshot records: received {}, expected {}",
+                          incoming_->records, step.before());
     if (step.step() == cmd::Restore::RECORDS) {
         for (const auto& bytes : step.records()) DROVER_CHECK(incoming_->add(bytes));
         return {};

@@ -116,7 +116,7 @@ Status StateReader::add(ParsedRecord parsed) {
     });
     if (status) return std::move(*status);
     return make_error(Code::Unimplemented,
-                      "snapshot has a record that this version does not know: use a newer drover");
+                      "snapshot has a record that this version does not support: use a newer drover");
 }
 
 void StateReader::flush_rows() {

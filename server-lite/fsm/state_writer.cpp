@@ -127,13 +127,12 @@ void StateWriter::remove_job(const std::string& ns, const std::string& id) {
     const auto is_its = [&](const model::HostVolumeClaim& claim) {
         return claim.job_id() == id && claim.namespace_() == ns;
     };
-    Rows<Volumes>(s_.volumes).each([&](std::string_view, const RowPtr<Volumes>& volume) {
-        if (std::none_of(volume->claims().begin(), volume->claims().end(), is_its)) return;
+    for (const auto& volume : s_.claimed_volumes(ns, id)) {
         auto freed = *volume;
         auto& claims = *freed.mutable_claims();
         claims.erase(std::remove_if(claims.begin(), claims.end(), is_its), claims.end());
         put<Volumes>(freeze(std::move(freed)));
-    });
+    }
     for (const auto& version : s_.job_versions(ns, id)) {
         remove<Versions>(Versions::key(*version));
         remove<Submissions>(Versions::key(*version));
@@ -459,7 +458,7 @@ void StateWriter::put_config(model::SchedulerConfiguration config) {
 Status StateWriter::set_feature_level(const cmd::FeatureLevel& features) {
     DROVER_CHECK(state::check_supported(features.level()));
     if (features.level() < state::feature_level(s_))
-        return make_error(Code::Aborted, "the feature level has been raised meanwhile: try again");
+        return make_error(Code::Aborted, "the feature level was raised in the meantime: try again");
     s_.features = std::make_shared<const cmd::FeatureLevel>(features);
     return {};
 }

@@ -48,10 +48,12 @@ Result<ListPosition> ListPosition::parse(std::string_view token) {
 std::vector<std::string> partitions_of(const OrderedIndex& index) {
     std::vector<std::string> partitions;
     for (size_t found = 0; found == partitions.size(); ++found)
-        index.scan(found == 0 ? "" : partitions.back() + '\1', [&](std::string_view value, const auto&) {
-            partitions.emplace_back(value.substr(0, value.size() - kIndexBytes - 1));
-            return false;
-        });
+        // An empty value marks rows that are in no partition.
+        index.scan(found == 0 ? std::string(1, '\0') : partitions.back() + '\1',
+                   [&](std::string_view value, const auto&) {
+                       partitions.emplace_back(value.substr(0, value.size() - kIndexBytes - 1));
+                       return false;
+                   });
     return partitions;
 }
 

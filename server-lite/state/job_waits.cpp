@@ -218,9 +218,8 @@ std::vector<model::JobWait> job_and_run_waits(const State& state, const model::J
     auto waits = job_waits(state, job, now);
     if (!model::is_periodic(job) && !model::is_parameterized(job)) return waits;
     OptionalWait longest;
-    for (const auto& run : state.job_children(job.namespace_(), job.id()))
-        if (run->status() != model::kJobStatusDead)
-            keep_longest(longest, longest_task_wait(state, *run, now));
+    for (const auto& run : state.unfinished_children(job.namespace_(), job.id()))
+        keep_longest(longest, longest_task_wait(state, *run, now));
     if (longest) waits.push_back(std::move(*longest));
     return waits;
 }

@@ -54,10 +54,10 @@ Status check_machine(const State& state, std::string_view machine_name, bool loc
     if (machine && (machine->join_time != 0 || state.machines.get(machine->id))) return {};
     if (state.machines.count_in(Machines::ByRole, tls::kServerRole) == 0 || !unnamed_servers(state).empty())
         return {};
-    return Error(
-        Code::Unauthenticated,
-        "the server certificate names no enrolled machine: wait for its renewal, or run `drover cluster "
-        "join` with a new token if the server was removed");
+    return Error(Code::Unauthenticated,
+                 "the server certificate does not identify an enrolled machine: wait for its renewal, or run "
+                 "`drover cluster "
+                 "join` with a new token if the server was removed");
 }
 
 std::vector<std::string> carry_over_removals(const State& current, State& restored) {

@@ -369,8 +369,11 @@ model::Run run_of(const State& state, const model::Job& job, const model::JobSum
 
 RowPtr<Runs> latest_run_record(const State& state, std::string_view ns, std::string_view job_id) {
     RowPtr<Runs> latest;
-    state.runs.each_in(Runs::ByJob, job_key(ns, job_id),
-                       [&](const RowPtr<Runs>& record) { latest = record; });
+    if (const auto* keys = state.runs.index(Runs::ByJob).find(job_key(ns, job_id)))
+        keys->scan_back("", [&](std::string_view key, std::monostate) {
+            latest = state.runs.get(key);
+            return false;
+        });
     return latest;
 }
 

@@ -3,6 +3,7 @@
 
 #include "model/gangs.h"
 #include "model/status.h"
+#include "server-lite/state/runs.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
@@ -84,15 +85,30 @@ std::string ordered_key(std::string_view partition, uint64_t index) {
     return pair_key(partition, {big_endian.data(), big_endian.size()});
 }
 
-std::array<std::string, 3> Jobs::groups(const Row& job) {
+std::string newest_first_key(std::string_view partition, int64_t time) {
+    return ordered_key(partition, static_cast<uint64_t>(INT64_MAX) - static_cast<uint64_t>(time));
+}
+
+std::array<std::string, 4> Jobs::groups(const Row& job) {
     const auto& ns = job.namespace_();
     const auto& token = job.dispatch_idempotency_token();
     return {ordered_key(job.parent_id().empty() ? ns : ns + kChildren, job.modify_index()),
-            token.empty() ? "" : token_key(ns, job.parent_id(), token), job.status()};
+            token.empty() ? "" : token_key(ns, job.parent_id(), token), job.status(),
+            is_run(job) ? newest_first_key(ns, job.submit_time()) : ""};
 }
 
 std::string Jobs::token_key(std::string_view ns, std::string_view parent, std::string_view token) {
     return pair_key(job_key(ns, parent), token);
+}
+
+std::string Volumes::claimant(const Row& volume) {
+    std::string first;
+    for (const auto& claim : volume.claims()) {
+        auto job = job_key(claim.namespace_(), claim.job_id());
+        if (!first.empty() && job != first) return std::string(kSeveralJobs);
+        first = std::move(job);
+    }
+    return first;
 }
 
 std::string version_key(std::string_view ns, std::string_view id, uint64_t version) {
@@ -156,6 +172,29 @@ std::vector<JobPtr> State::job_children(std::string_view ns, std::string_view id
     jobs.scan_prefix(job_key(ns, fmt::format("{}/", id)), [&](std::string_view, const JobPtr& job) {
         if (job->parent_id() == id) out.push_back(job);
     });
+    return out;
+}
+
+std::vector<JobPtr> State::unfinished_children(std::string_view ns, std::string_view id) const {
+    std::vector<JobPtr> out;
+    const auto prefix = job_key(ns, fmt::format("{}/", id));
+    jobs.index(Jobs::ByStatus).each([&](std::string_view status, const RowKeys& keys) {
+        if (status == model::kJobStatusDead) return;
+        keys.scan_prefix(prefix, [&](std::string_view key, std::monostate) {
+            if (auto child = jobs.get(key); child->parent_id() == id) out.push_back(std::move(child));
+        });
+    });
+    std::ranges::sort(out, {}, &model::Job::id);
+    return out;
+}
+
+std::vector<RowPtr<Volumes>> State::claimed_volumes(std::string_view ns, std::string_view id) const {
+    auto out = volumes.in(Volumes::ByClaimant, job_key(ns, id));
+    const auto is_its = [&](const auto& claim) { return claim.namespace_() == ns && claim.job_id() == id; };
+    volumes.each_in(Volumes::ByClaimant, Volumes::kSeveralJobs, [&](const RowPtr<Volumes>& volume) {
+        if (std::ranges::any_of(volume->claims(), is_its)) out.push_back(volume);
+    });
+    std::ranges::sort(out, {}, &model::HostVolume::id);
     return out;
 }
 

@@ -176,6 +176,10 @@ struct State {
     std::vector<JobPtr> job_versions(std::string_view ns, std::string_view id) const;  // newest first
     // Those that were launched of this one, or dispatched with it, in the order of their ids.
     std::vector<JobPtr> job_children(std::string_view ns, std::string_view id) const;
+    // Returns the children that are not dead, in the same order, without reading the others.
+    std::vector<JobPtr> unfinished_children(std::string_view ns, std::string_view id) const;
+    // Returns the host volumes that the job has claimed, in the order of their IDs.
+    std::vector<RowPtr<Volumes>> claimed_volumes(std::string_view ns, std::string_view id) const;
     SubmissionPtr submission(std::string_view ns, std::string_view id, uint64_t version) const;
     SummaryPtr summary(std::string_view ns, std::string_view id) const;
     EvalPtr eval(std::string_view id) const;

@@ -45,6 +45,8 @@ std::string job_key(std::string_view ns, std::string_view id);
 std::string version_key(std::string_view ns, std::string_view id, uint64_t version);
 // A secondary index value that sorts by `partition`, usually a namespace, and then by log index.
 std::string ordered_key(std::string_view partition, uint64_t index);
+// An ordered_key() that sorts later times first.
+std::string newest_first_key(std::string_view partition, int64_t time);
 
 enum class TableId {
     Jobs,
@@ -101,8 +103,9 @@ using EventKeys = std::vector<std::string>;
 
 struct Jobs : TableOf<model::Job, TableId::Jobs> {
     static std::string key(const Row& job) { return job_key(job.namespace_(), job.id()); }
-    enum Group : size_t { ByChange, ByIdempotencyToken, ByStatus };
-    static std::array<std::string, 3> groups(const Row& job);
+    enum Group : size_t { ByChange, ByIdempotencyToken, ByStatus, BySubmitTime };
+    // BySubmitTime orders runs (runs.h), newest first. Other jobs have an empty value.
+    static std::array<std::string, 4> groups(const Row& job);
     // In ByChange, child jobs have their own partition: the namespace followed by this suffix.
     static constexpr char kChildren = '/';
     static std::string token_key(std::string_view ns, std::string_view parent, std::string_view token);
@@ -140,10 +143,12 @@ struct Evals : TableOf<model::Evaluation, TableId::Evals> {
 
 struct Nodes : TableOf<model::Node, TableId::Nodes> {
     static std::string key(const Row& node) { return node.id(); }
-    enum Group : size_t { BySecret, ByAwaited, ByKeepsAllocs, ByOwesServices };
+    enum Group : size_t { BySecret, ByCsiSignature, ByAwaited, ByKeepsAllocs, ByOwesServices };
     static constexpr char kYes[] = "yes";  // the only value in the last three; see restore.h
-    static std::array<std::string, 4> groups(const Row& node) {
-        return {node.secret_id(), node.restore().awaited() ? kYes : "",
+    // Returns a value that is equal for nodes that count alike in csi_plugin_totals().
+    static std::string csi_signature(const Row& node);
+    static std::array<std::string, 5> groups(const Row& node) {
+        return {node.secret_id(), csi_signature(node), node.restore().awaited() ? kYes : "",
                 node.restore().kept().empty() ? "" : kYes, node.restore().owes_services() ? kYes : ""};
     }
     static constexpr std::string_view kTopic = "Node";
@@ -184,10 +189,11 @@ struct Config : TableOf<model::SchedulerConfiguration, TableId::Config> {
 // Service instances, by ID.
 struct ServiceRegistrations : TableOf<model::ServiceRegistration, TableId::ServiceRegistrations> {
     static std::string key(const Row& service) { return service.id(); }
-    enum Group : size_t { ByName, ByJob, ByAlloc, ByNode };
-    static std::array<std::string, 4> groups(const Row& service) {
+    enum Group : size_t { ByName, ByJob, ByAlloc, ByNode, ByNamespace };
+    static std::array<std::string, 5> groups(const Row& service) {
         return {pair_key(service.namespace_(), service.service_name()),
-                job_key(service.namespace_(), service.job_id()), service.alloc_id(), service.node_id()};
+                job_key(service.namespace_(), service.job_id()), service.alloc_id(), service.node_id(),
+                service.namespace_()};
     }
     static constexpr std::string_view kTopic = "Service";
     static constexpr bool kEmitsRemoval = true;
@@ -290,15 +296,21 @@ struct Scaling : TableOf<model::ScalingHistory, TableId::Scaling, 28> {
 // Host volumes that were created or registered through the API.
 struct Volumes : TableOf<model::HostVolume, TableId::Volumes, 29> {
     static std::string key(const Row& volume) { return volume.id(); }
-    enum Group : size_t { ByNode, ByName, ByNamespace };
-    static std::array<std::string, 3> groups(const Row& volume) {
-        return {volume.node_id(), pair_key(volume.namespace_(), volume.name()), volume.namespace_()};
+    enum Group : size_t { ByNode, ByName, ByNamespace, ByClaimant };
+    // Returns the key of the job that has all of the volume's claims, kSeveralJobs, or "" without claims.
+    static std::string claimant(const Row& volume);
+    static constexpr std::string_view kSeveralJobs = "several";
+    static std::array<std::string, 4> groups(const Row& volume) {
+        return {volume.node_id(), pair_key(volume.namespace_(), volume.name()), volume.namespace_(),
+                claimant(volume)};
     }
 };
 
 // CSI volumes, with their claims and attachments.
 struct CsiVolumes : TableOf<model::CSIVolume, TableId::CsiVolumes, 30> {
     static std::string key(const Row& volume) { return pair_key(volume.namespace_(), volume.id()); }
+    enum Group : size_t { ByPlugin };
+    static std::array<std::string, 1> groups(const Row& volume) { return {volume.plugin_id()}; }
     static constexpr std::string_view kTopic = "CSIVolume";
     static constexpr bool kEmitsRemoval = true;
     static EventKeys event_keys(const Row& volume) {
@@ -373,9 +385,10 @@ struct Federation : TableOf<cmd::StoredFederation, TableId::Federation> {
 // first.
 struct Runs : TableOf<model::Run, TableId::Runs> {
     static std::string key(const Row& run) { return ordered_key(run.namespace_(), run.sequence()); }
-    enum Group : size_t { ByJob };
-    static std::array<std::string, 1> groups(const Row& run) {
-        return {job_key(run.namespace_(), run.job_id())};
+    enum Group : size_t { ByJob, BySubmitTime };
+    static std::array<std::string, 2> groups(const Row& run) {
+        return {job_key(run.namespace_(), run.job_id()),
+                newest_first_key(run.namespace_(), run.submit_time())};
     }
 };
 

@@ -90,7 +90,7 @@ class OneNode(WithStorage):
                      r"attached", alloc["ID"][:8]):
             self.assertRegex(status, text)
         self.assertRegex(agent.cli("node", "status", "-self").stdout, r"CSI Volumes += db")
-        self.assertIn("is in use by 1 allocations", self.refusal("volume", "delete", "db"))
+        self.assertIn("is in use by 1 allocation: ", self.refusal("volume", "delete", "db"))
         self.assertIn("stop it first", self.refusal("volume", "detach", "db", alloc["NodeID"][:8]))
 
         self.create("db", 'capacity_min = "2MiB"')
@@ -152,7 +152,7 @@ class OneNode(WithStorage):
             self.assertIn(text, self.refusal("volume", "register", "-", stdin=wrong))
         self.assertIn("only fast volumes", self.refusal("volume", "create", "-",
                                                         stdin=volume_file("slow").replace("fast", "slow")))
-        self.assertIn('has a volume named "db" already',
+        self.assertIn('already has a volume named "db"',
                       self.refusal("volume", "create", "-", stdin=volume_file("other", 'name = "db"')))
         agent.cli("volume", "register", "-", stdin=again)
         agent.run_job(user("reads", "again", "grep old /data/file && ! touch /data/new", read_only=True, kind="batch"))

@@ -209,7 +209,7 @@ TEST_F(ServerNamespaces, BlockJobsThatExceedTheQuota) {
     model::Namespace team;
     team.set_name("team");
     team.set_quota("small");
-    EXPECT_EQ(put(team), "namespace \"team\": there is no quota \"small\"");
+    EXPECT_EQ(put(team), "namespace \"team\": quota \"small\" does not exist");
     ASSERT_EQ(allow(2), "");
     ASSERT_EQ(put(team), "");
     ASSERT_EQ(submit(job_in("team", "web", 3)), "");

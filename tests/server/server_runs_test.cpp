@@ -149,7 +149,7 @@ TEST_F(RunsTest, OutcomeOutlivesAStopAndGarbageCollection) {
     EXPECT_EQ(read().exit_code(), 7);
     EXPECT_EQ(read().indexes_size(), 2);
     EXPECT_EQ(list().runs_size(), 1);
-    EXPECT_THAT(control("retry"), HasSubstr("was collected"));
+    EXPECT_THAT(control("retry"), HasSubstr("was garbage-collected"));
     auto next = batch_job("next", 1);
     next.add_dependencies()->set_job_id("j");
     run(*server_, next);

@@ -142,7 +142,7 @@ TEST_F(ServicesTest, AnInvalidRegistrationDoesNotBlockOthers) {
     bad.set_port(70000);
     const auto response = update({bad, service(alloc)});
     ASSERT_EQ(response.not_taken_size(), 1);
-    EXPECT_EQ(response.not_taken().at(bad.id()), "Port 70000: 0 to 65535 is expected");
+    EXPECT_EQ(response.not_taken().at(bad.id()), "invalid Port 70000: expected 0 to 65535");
     EXPECT_EQ(instances().services_size(), 1);
 
     cluster::NodeUpdateServicesRequest stranger;

@@ -67,10 +67,11 @@ ProblemVector find_allocation_problems(const State& state, int64_t now) {
         if (alloc.server_terminal) {
             const int64_t began = stop_began(*record);
             if (now - began < kStopOverdueNs || is_cut_off(state.node(alloc.node_id).get())) return;
-            add_alloc_warning(out, "stop-overdue", alloc,
-                              fmt::format("A stopped allocation still runs, and holds its resources. To end "
-                                          "it, run: drover alloc stop -force -namespace {} {}",
-                                          alloc.ns, short_id(alloc.id)))
+            add_alloc_warning(
+                out, "stop-overdue", alloc,
+                fmt::format("A stopped allocation is still running and holds its resources. To end "
+                            "it, run: drover alloc stop -force -namespace {} {}",
+                            alloc.ns, short_id(alloc.id)))
                 .set_time(began);
             return;
         }

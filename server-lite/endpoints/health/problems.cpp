@@ -188,11 +188,10 @@ void add_restore_problems(const State& state, const model::Node& node, const Pro
                     "The node has not returned since the restore. Run: drover operator snapshot status",
                     node.status_updated_at() * kSecond);
     if (const auto disks = std::ranges::count_if(node.restore().kept(), &model::KeptAllocation::sticky_data))
-        subject.add(
-            "disk-kept", kSeverityWarning,
-            fmt::format("{} sticky disk(s) that the restored snapshot does not know are kept for a week. "
-                        "Run: drover operator snapshot status",
-                        disks));
+        subject.add("disk-kept", kSeverityWarning,
+                    fmt::format("{} sticky {} not in the restored snapshot, and will be kept for a week. "
+                                "Run: drover operator snapshot status",
+                                disks, disks == 1 ? "disk is" : "disks are"));
 }
 
 void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
@@ -307,8 +306,9 @@ void add_membership_problems(const State& current, const std::string& region,
     for (const auto& [other, error] : region_errors)
         ProblemSubject(out, other)
             .add("region-unreachable", kSeverityWarning,
-                 "Requests to the region fail. If its servers run and are reachable, repeat `drover cluster "
-                 "federate` on both regions. The error: " +
+                 "Requests to the region fail. If its servers are running and reachable, repeat `drover "
+                 "cluster "
+                 "federate` in both regions. Error: " +
                      error);
     if (state::feature_level(current) < kMachineIdentityLevel) return;
     for (const auto& machine : unnamed_servers(current))

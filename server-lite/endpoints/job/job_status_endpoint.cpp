@@ -60,8 +60,11 @@ void fill_status_row(const State& state, const model::Job& job, JobStatusRow& ou
         out.set_group_count_sum(out.group_count_sum() + group.count());
     if (model::is_periodic(job) || model::is_parameterized(job)) {
         auto& statuses = *out.mutable_child_statuses();
-        for (const auto& child : state.job_children(job.namespace_(), job.id()))
-            statuses.add_values(child->status());
+        // The response has an entry for each child. Unlike job_children(), this copies no shared pointers.
+        state.jobs.scan_prefix(job_key(job.namespace_(), job.id() + "/"),
+                               [&](std::string_view, const JobPtr& child) {
+                                   if (child->parent_id() == job.id()) statuses.add_values(child->status());
+                               });
         return;
     }
     for (const auto& record : state.job_allocs(job.namespace_(), job.id()))
@@ -101,7 +104,7 @@ Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& stat
     const auto from = parse_uint(token.substr(0, dot));
     const auto skipped = parse_uint(dot == std::string::npos ? "0" : token.substr(dot + 1));
     if (!token.empty() && (!from || !skipped))
-        return make_error(Code::InvalidArgument, "next_token is {:?}: a modify index is expected", token);
+        return make_error(Code::InvalidArgument, "invalid next_token {:?}: expected a modify index", token);
     uint64_t index = 0, ties = 0;  // the job's modify index, and how many earlier jobs share it
     const auto start = from ? ListPosition{*from, {}} : ListPosition::first(!r.query().reverse());
     each_by_change(r, state, scope, start, [&](const ListPosition& at) {

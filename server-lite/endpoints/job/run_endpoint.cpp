@@ -8,6 +8,7 @@
 #include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/runs.h"
 
@@ -86,14 +87,24 @@ Status run_list(const cluster::RunListRequest& request, const State& state, cons
         return scope.includes(of.namespace_()) && id.starts_with(request.query().prefix()) &&
                (!request.mine() || of.submitter() == caller);
     };
-    const auto prefix = scope.all_namespaces() ? "" : pair_key(scope.requested_namespace(), "");
-    state.jobs.scan_prefix(prefix, [&](std::string_view key, const JobPtr& job) {
-        const auto summary = is_run(*job) && is_wanted(*job, job->id()) ? state.summaries.get(key) : nullptr;
+    const auto newest_first = [&](const OrderedIndex& index, const VisitPosition& visit) {
+        each_in_order(index, partitions_of(index, scope), ListPosition::first(false), false, visit);
+    };
+    std::vector<Entry> recorded;
+    newest_first(state.runs.index(Runs::BySubmitTime), [&](const ListPosition& at) {
+        const auto record = state.runs.get(at.key);
+        if (is_wanted(*record, record->job_id()))
+            recorded.push_back({record->submit_time(), nullptr, record});
+        return recorded.size() < limit;
+    });
+    newest_first(state.jobs.index(Jobs::BySubmitTime), [&](const ListPosition& at) {
+        const auto job = state.jobs.get(at.key);
+        if (recorded.size() == limit && job->submit_time() < recorded.back().submit_time) return false;
+        const auto summary = is_wanted(*job, job->id()) ? state.summaries.get(at.key) : nullptr;
         if (summary && summary->outcome().empty()) entries.push_back({job->submit_time(), job, nullptr});
+        return entries.size() < limit;
     });
-    state.runs.scan_prefix(prefix, [&](std::string_view, const RowPtr<Runs>& record) {
-        if (is_wanted(*record, record->job_id())) entries.push_back({record->submit_time(), nullptr, record});
-    });
+    entries.insert(entries.end(), recorded.begin(), recorded.end());
     std::ranges::stable_sort(entries, std::greater(), &Entry::submit_time);
     entries.resize(std::min(limit, entries.size()));
     for (const auto& [time, job, record] : entries) {
@@ -110,15 +121,15 @@ Status run_list(const cluster::RunListRequest& request, const State& state, cons
 // Returns the group of the request's indexes.
 Result<const model::TaskGroup*> indexed_group(const model::Job& job, const RunControlRequest& request) {
     if (request.group().empty() && job.task_groups_size() != 1)
-        return make_error(Code::InvalidArgument, "job {:?} has several groups: name the group of the indexes",
-                          job.id());
+        return make_error(Code::InvalidArgument,
+                          "job {:?} has several groups: specify which group the indexes belong to", job.id());
     const auto* group =
         request.group().empty() ? &job.task_groups(0) : model::find_group(job, request.group());
     if (!group)
         return make_error(Code::InvalidArgument, "job {:?} has no group {:?}", job.id(), request.group());
     if (!group->gang().empty() || model::runs_on_every_node(job.type()))
         return make_error(Code::InvalidArgument,
-                          "the indexes of a {} cannot be controlled one by one: name the run",
+                          "the indexes of a {} cannot be controlled individually: specify the whole run",
                           group->gang().empty() ? "sysbatch job" : "gang");
     for (const int64_t index : request.indexes())
         if (index < 0 || index >= group->count())
@@ -202,7 +213,8 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
     const auto ns = namespace_of(request.write());
     const auto job = state->job(ns, request.job_id());
     if (!job && latest_run_record(*state, ns, request.job_id()))
-        return make_error(Code::NotFound, "run {:?} has ended, and its job was collected: submit it again",
+        return make_error(Code::NotFound,
+                          "run {:?} has ended, and its job was garbage-collected: submit it again",
                           request.job_id());
     if (!job) return make_error(Code::NotFound, "run {:?} not found in namespace {:?}", request.job_id(), ns);
     DROVER_CHECK(check_is_run(*job));

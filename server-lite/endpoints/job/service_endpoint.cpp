@@ -19,19 +19,20 @@ constexpr size_t kServiceBytesMax = 64 << 10;
 // Returns why the registration is invalid, or an empty string.
 std::string registration_error(const ServiceRegistration& service) {
     if (service.id().empty() || service.id().size() > kNameBytesMax)
-        return fmt::format("the ID has {} bytes: 1 to {} are expected", service.id().size(), kNameBytesMax);
-    if (service.service_name().empty() || service.service_name().size() > kNameBytesMax)
-        return fmt::format("ServiceName has {} bytes: 1 to {} are expected", service.service_name().size(),
+        return fmt::format("the length of the ID is {}: expected 1 to {} bytes", service.id().size(),
                            kNameBytesMax);
+    if (service.service_name().empty() || service.service_name().size() > kNameBytesMax)
+        return fmt::format("the length of ServiceName is {}: expected 1 to {} bytes",
+                           service.service_name().size(), kNameBytesMax);
     if (service.port() < 0 || service.port() > 65535)
-        return fmt::format("Port {}: 0 to 65535 is expected", service.port());
+        return fmt::format("invalid Port {}: expected 0 to 65535", service.port());
     for (const auto& check : service.checks())
         if (check.status() != model::kServicePassing && check.status() != model::kServiceWarning &&
             check.status() != model::kServiceCritical)
-            return fmt::format("check \"{}\" is \"{}\": passing, warning or critical is expected",
+            return fmt::format("check \"{}\" has status \"{}\": expected passing, warning or critical",
                                check.name(), check.status());
     if (service.ByteSizeLong() > kServiceBytesMax)
-        return fmt::format("tags, meta and checks have {} bytes: at most {} are kept", service.ByteSizeLong(),
+        return fmt::format("tags, meta and checks take {} bytes: the limit is {}", service.ByteSizeLong(),
                            kServiceBytesMax);
     return {};
 }
@@ -54,9 +55,10 @@ void update_services(Replica& replica, const cluster::NodeUpdateServicesRequest&
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
     if (node->status() == model::kNodeStatusDown || node->status() == model::kNodeStatusDisconnected)
-        return done(make_error(Code::FailedPrecondition, "node {} is down: it has no services", node->id()));
+        return done(make_error(Code::FailedPrecondition, "node {} is down, so it cannot register services",
+                               node->id()));
     if (r.services_size() > kServicesMax)
-        return done(make_error(Code::InvalidArgument, "{} services in one call: at most {} are expected",
+        return done(make_error(Code::InvalidArgument, "the request has {} services: the limit is {}",
                                r.services_size(), kServicesMax));
     cluster::NodeUpdateServicesResponse response;
     cmd::Command command;
@@ -98,30 +100,34 @@ void delete_service(Replica& replica, const cluster::ServiceDeleteRequest& r,
     replica.propose(std::move(command), reply_with_index(std::move(done)));
 }
 
+// Returns the namespaces to read for a list, sorted by name.
+std::vector<std::string> service_namespaces(const State& s, const ListFilter& scope) {
+    if (!scope.all_namespaces()) return {scope.requested_namespace()};
+    std::vector<std::string> namespaces;
+    s.services.index(ServiceRegistrations::ByNamespace).each([&](std::string_view ns, const RowKeys&) {
+        if (scope.includes(ns)) namespaces.emplace_back(ns);
+    });
+    return namespaces;
+}
+
 Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
                      cluster::ServiceListResponse& out) {
-    struct Instances {
-        std::set<std::string> tags;
-        int64_t failing = 0;
-    };
-    std::map<std::string, std::map<std::string, Instances>> found;  // by namespace and service name
-    s.services.each([&](std::string_view, const ServicePtr& service) {
-        if (!scope.includes(service->namespace_()) ||
-            !service->service_name().starts_with(r.query().prefix()))
-            return;
-        auto& [tags, failing] = found[service->namespace_()][service->service_name()];
-        tags.insert(service->tags().begin(), service->tags().end());
-        if (service->status() == model::kServiceCritical) ++failing;
-    });
-    for (auto& [name, services] : found) {
+    for (const auto& ns : service_namespaces(s, scope)) {
         auto& listed = *out.add_namespaces();
-        listed.set_namespace_(name);
-        for (auto& [service, instances] : services) {
+        listed.set_namespace_(ns);
+        const auto add = [&](std::string_view name, const RowKeys& ids) {
             auto& stub = *listed.add_services();
-            stub.set_service_name(service);
-            stub.mutable_tags()->Assign(instances.tags.begin(), instances.tags.end());
-            stub.set_failing(instances.failing);
-        }
+            stub.set_service_name(std::string(name.substr(ns.size() + 1)));
+            std::set<std::string> tags;
+            ids.each([&](std::string_view id, std::monostate) {
+                const auto& service = **s.services.find(id);
+                tags.insert(service.tags().begin(), service.tags().end());
+                if (service.status() == model::kServiceCritical) stub.set_failing(stub.failing() + 1);
+            });
+            stub.mutable_tags()->Assign(tags.begin(), tags.end());
+        };
+        s.services.index(ServiceRegistrations::ByName).scan_prefix(pair_key(ns, r.query().prefix()), add);
+        if (listed.services().empty()) out.mutable_namespaces()->RemoveLast();
     }
     out.set_incomplete(awaits_any_services(s));
     return {};
@@ -130,8 +136,7 @@ Status list_services(const cluster::ListRequest& r, const State& s, const ListFi
 // Chooses the most selective secondary index for a request. A blocking query both reads and watches that
 // index.
 struct ServiceIndex {
-    explicit ServiceIndex(const cluster::ServiceInstancesRequest& r) {
-        const auto ns = namespace_of(r.query());
+    ServiceIndex(const cluster::ServiceInstancesRequest& r, const std::string& ns) {
         if (!r.alloc_id().empty())
             set(ServiceRegistrations::ByAlloc, r.alloc_id());
         else if (!r.service_name().empty() && ns != "*")
@@ -140,6 +145,8 @@ struct ServiceIndex {
             set(ServiceRegistrations::ByJob, job_key(ns, r.job_id()));
         else if (!r.node_id().empty())
             set(ServiceRegistrations::ByNode, r.node_id());
+        else if (ns != "*")
+            set(ServiceRegistrations::ByNamespace, ns);
     }
     void set(ServiceRegistrations::Group by, std::string value) {
         group = by;
@@ -161,29 +168,44 @@ std::string page_token(const ServiceRegistration& service) {
     return service.namespace_() + "." + service.id();
 }
 
-// Visits a superset of the requested instances in page token order, until `visit` returns false.
-void each_instance(const cluster::ServiceInstancesRequest& r, const State& s,
+// Returns "<namespace>." for each namespace that may have requested instances, in page token order.
+std::set<std::string> token_prefixes(const cluster::ServiceInstancesRequest& r, const State& s,
+                                     const ListFilter& scope) {
+    std::set<std::string> prefixes;
+    if (const ServiceIndex index(r, "*"); index.group && scope.all_namespaces())
+        s.services.each_in(*index.group, index.of, [&](const ServicePtr& service) {
+            if (scope.includes(service->namespace_())) prefixes.insert(service->namespace_() + ".");
+        });
+    else
+        for (const auto& ns : service_namespaces(s, scope)) prefixes.insert(ns + ".");
+    return prefixes;
+}
+
+// Visits a superset of the requested instances within `scope` in page token order, until `visit` returns
+// false. Within one namespace, a secondary index already has that order.
+void each_instance(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& scope,
                    const std::function<bool(const ServicePtr&)>& visit) {
     const auto& next = r.query().next_token();
-    const auto ns = namespace_of(r.query());
-    const ServiceIndex index(r);
-    // Within one namespace, a secondary index already has that order.
-    if (index.group && ns != "*" && (next.empty() || next.starts_with(ns + "."))) {
-        if (const auto* ids = s.services.index(*index.group).find(index.of))
-            each_by_key(*ids, "", next.empty() ? "" : next.substr(ns.size() + 1), r.query().reverse(),
-                        [&](std::string_view id, std::monostate) { return visit(s.services.get(id)); });
-        return;
-    }
-    Table<ServicePtr> sorted;
-    const auto add = [&](const ServicePtr& service) {
-        if (matches_request(r, *service)) sorted.set(page_token(*service), service);
+    const bool reverse = r.query().reverse();
+    const auto visit_namespace = [&](const std::string& prefix) {
+        const bool resumes = next.size() > prefix.size() && next.starts_with(prefix);
+        if (!resumes && !next.empty() && (reverse ? prefix >= next : prefix < next)) return true;
+        const auto ns = prefix.substr(0, prefix.size() - 1);
+        const ServiceIndex index(r, ns);
+        bool more = true;
+        if (const auto* ids = index.group ? s.services.index(*index.group).find(index.of) : nullptr)
+            each_by_key(*ids, "", resumes ? next.substr(prefix.size()) : "", reverse,
+                        [&](std::string_view id, std::monostate) {
+                            const auto& service = *s.services.find(id);
+                            return more = service->namespace_() != ns || visit(service);
+                        });
+        return more;
     };
-    if (index.group)
-        s.services.each_in(*index.group, index.of, add);
-    else
-        s.services.each([&](std::string_view, const ServicePtr& service) { add(service); });
-    each_by_key(sorted, "", next, r.query().reverse(),
-                [&](std::string_view, const ServicePtr& service) { return visit(service); });
+    const auto prefixes = token_prefixes(r, s, scope);
+    std::vector<std::string> ordered(prefixes.begin(), prefixes.end());
+    if (reverse) std::ranges::reverse(ordered);
+    for (const auto& prefix : ordered)
+        if (!visit_namespace(prefix)) return;
 }
 
 Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& scope,
@@ -194,8 +216,8 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
     for (const auto& node_id : r.previous_nodes())
         if (awaits_services(s, node_id)) awaited.insert(node_id);
     std::vector<const ServiceRegistration*> found;  // owned by the state
-    each_instance(r, s, [&](const ServicePtr& service) {
-        if (!scope.includes(service->namespace_()) || !matches_request(r, *service)) return true;
+    each_instance(r, s, scope, [&](const ServicePtr& service) {
+        if (!matches_request(r, *service)) return true;
         if (r.has_previous() && awaits_services(s, service->node_id()))
             awaited.insert(service->node_id());
         else if (page.accepts([&](size_t) { return service; }, [&] { return page_token(*service); }))
@@ -222,7 +244,7 @@ void register_service_endpoints(Endpoints& e) {
     e.read<ServiceInstancesRequest, ServiceInstancesResponse>(
         "Service.Instances",
         [](const auto& r) {
-            const ServiceIndex index(r);
+            const ServiceIndex index(r, namespace_of(r.query()));
             return Keys{index.group ? watch::group<ServiceRegistrations>(*index.group, index.of)
                                     : watch::table(TableId::ServiceRegistrations)};
         },

@@ -74,7 +74,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     Status admit(bool creates) {
         DROVER_CHECK(may_read_plugins(deps_.replica, deps_.resolver, request_->write().auth_token()));
         if (request_->volumes_size() != 1)
-            return make_error(Code::InvalidArgument, "Volumes has {} entries: one is expected",
+            return make_error(Code::InvalidArgument, "Volumes must have exactly one entry, found {}",
                               request_->volumes_size());
         const auto& requested = request_->volumes(0);
         DROVER_CHECK(model::validate_csi_volume(requested));
@@ -118,15 +118,17 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         if (volume_.external_id().empty()) volume_.set_external_id(before_->external_id());
         if (volume_.plugin_id() != before_->plugin_id() || volume_.external_id() != before_->external_id())
             return make_error(Code::InvalidArgument,
-                              "volume {:?} is {:?} of plugin {:?}: deregister it before reusing its ID",
+                              "volume {:?} is already registered with external ID {:?} and plugin {:?}: "
+                              "deregister it before reusing its ID",
                               volume_.id(), before_->external_id(), before_->plugin_id());
         if (volume_.context().empty()) *volume_.mutable_context() = before_->context();
         if (!before_->topologies().empty()) *volume_.mutable_topologies() = before_->topologies();
         volume_.set_capacity(before_->capacity());
         if (const int64_t most = volume_.requested_capacity_max(); most > 0 && most < volume_.capacity())
-            return make_error(Code::InvalidArgument,
-                              "capacity_max is {} bytes, volume {:?} has {}: it cannot shrink", most,
-                              volume_.id(), volume_.capacity());
+            return make_error(
+                Code::InvalidArgument,
+                "capacity_max is {} bytes, but volume {:?} already has {} bytes: it cannot shrink", most,
+                volume_.id(), volume_.capacity());
         return {};
     }
 
@@ -176,7 +178,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         });
         if (taken)
             return make_error(Code::InvalidArgument,
-                              "plugin {:?} has a volume named {:?} already: give this another name",
+                              "plugin {:?} already has a volume named {:?}: choose another name",
                               volume_.plugin_id(), volume_.name());
         auto request = volume_request<csi::CreateVolumeRequest>();
         request.set_name(volume_.name());
@@ -205,11 +207,11 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     Status validate() {
-        const auto plugin = csi_plugins(*deps_.replica.store.snapshot()).extract(volume_.plugin_id());
+        const auto plugin = csi_plugin_totals(*deps_.replica.store.snapshot()).extract(volume_.plugin_id());
         if (!plugin)
             return make_error(
                 Code::InvalidArgument,
-                "no node runs plugin {:?}: `drover plugin status -type csi` lists those that run",
+                "no node runs plugin {:?}: `drover plugin status -type csi` lists the running plugins",
                 volume_.plugin_id());
         if (!plugin.mapped().controller_required()) return store();
         DROVER_TRY(const auto calls, require_controller(deps_, volume_.plugin_id(), nullptr, ""));
@@ -223,7 +225,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     // Many plugins return neither a confirmation nor a message. Treat that as success.
     Status validated(const csi::ValidateVolumeCapabilitiesResponse& answer) {
         if (!answer.has_confirmed() && !answer.message().empty())
-            return make_error(Code::InvalidArgument, "plugin {:?} refuses the capabilities: {}",
+            return make_error(Code::InvalidArgument,
+                              "plugin {:?} does not support the requested capabilities: {}",
                               volume_.plugin_id(), answer.message());
         if (!before_ || volume_.requested_capacity_min() <=
                             std::max(volume_.capacity(), before_->requested_capacity_min()))
@@ -358,7 +361,7 @@ Status create_csi_snapshot(const CsiDependencies& deps,
                            const Reply<CSISnapshotsResponse>& done) {
     DROVER_CHECK(may_read_plugins(deps.replica, deps.resolver, r->write().auth_token()));
     if (r->snapshots_size() != 1)
-        return make_error(Code::InvalidArgument, "Snapshots has {} entries: one is expected",
+        return make_error(Code::InvalidArgument, "Snapshots must have exactly one entry, found {}",
                           r->snapshots_size());
     const auto& requested = r->snapshots(0);
     const auto volume = deps.replica.store.snapshot()->csi_volumes.get(

@@ -41,25 +41,27 @@ Status list_csi_volumes(const CSIQuery& r, const State& s, const ListFilter& sco
     static const Filter::View kViews[] = {{model::CSIVolume::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     if (s.csi_volumes.size() == 0) return {};
-    auto plugins = csi_plugins(s);
+    auto plugins = csi_plugin_totals(s);
     // The page token is "<namespace>.<id>". Namespaces contain no dots, so the first dot is the separator.
     auto next = r.query().next_token();
     if (const auto dot = next.find('.'); dot != next.npos) next[dot] = '\0';
     const auto prefix =
         scope.all_namespaces() ? "" : pair_key(scope.requested_namespace(), r.query().prefix());
-    each_by_key(s.csi_volumes, prefix, next, r.query().reverse(),
-                [&](std::string_view, const RowPtr<CsiVolumes>& row) {
-                    if (!scope.includes(row->namespace_()) || !row->id().starts_with(r.query().prefix()) ||
-                        (!r.plugin_id().empty() && row->plugin_id() != r.plugin_id()) ||
-                        (!r.on_node().empty() && !model::find_csi_attachment(*row, r.on_node())))
-                        return true;
-                    const auto volume = std::make_shared<model::CSIVolume>(
-                        with_plugin_status(*row, plugins[row->plugin_id()]));
-                    if (page.accepts([&](size_t) { return volume; },
-                                     [&] { return row->namespace_() + "." + row->id(); }))
-                        *out.add_volumes() = std::move(*volume);
-                    return !page.full();
-                });
+    const auto add = [&](std::string_view key, const auto&) {
+        const auto& row = *s.csi_volumes.find(key);
+        if (!scope.includes(row->namespace_()) || !row->id().starts_with(r.query().prefix()) ||
+            (!r.on_node().empty() && !model::find_csi_attachment(*row, r.on_node())))
+            return true;
+        const auto volume =
+            std::make_shared<model::CSIVolume>(with_plugin_status(*row, plugins[row->plugin_id()]));
+        if (page.accepts([&](size_t) { return volume; }, [&] { return row->namespace_() + "." + row->id(); }))
+            *out.add_volumes() = std::move(*volume);
+        return !page.full();
+    };
+    if (r.plugin_id().empty())
+        each_by_key(s.csi_volumes, prefix, next, r.query().reverse(), add);
+    else if (const auto* keys = s.csi_volumes.index(CsiVolumes::ByPlugin).find(r.plugin_id()))
+        each_by_key(*keys, prefix, next, r.query().reverse(), add);
     return page.status();
 }
 
@@ -93,7 +95,7 @@ Result<cmd::Command> detach_command(const Replica& replica, TokenResolver& resol
         if (const auto record = state->alloc(claim.alloc_id());
             record && !model::client_terminal(*record->alloc))
             return make_error(Code::FailedPrecondition,
-                              "allocation {} of job {:?} uses the volume there: stop it first",
+                              "allocation {} of job {:?} uses the volume on that node: stop it first",
                               short_id(claim.alloc_id()), claim.job_id());
         release.add_alloc_ids(claim.alloc_id());
     }
@@ -134,7 +136,7 @@ void register_csi_endpoints(Endpoints& e) {
             const auto volume = s.csi_volumes.get(pair_key(namespace_of(r.query()), r.id()));
             if (!volume) return s.table(TableId::CsiVolumes);
             auto& shown = *out.add_volumes() =
-                with_plugin_status(*volume, csi_plugins(s)[volume->plugin_id()]);
+                with_plugin_status(*volume, csi_plugin_totals(s)[volume->plugin_id()]);
             std::set<std::string> users;
             for (const auto& claim : volume->claims()) users.insert(claim.alloc_id());
             add_csi_allocs(e.redactor(r.query(), s), s, users, shown);

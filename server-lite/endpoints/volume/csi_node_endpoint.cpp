@@ -18,7 +18,7 @@ Result<model::CSIClaim> claim_of_alloc(const State& state, const CSIClaimRequest
     const auto record = state.alloc(r.alloc_id());
     if (!record || record->alloc->node_id() != r.node_id() || record->alloc->namespace_() != r.namespace_() ||
         model::client_terminal(*record->alloc))
-        return make_error(Code::FailedPrecondition, "allocation {} does not run on this node",
+        return make_error(Code::FailedPrecondition, "allocation {} is not running on this node",
                           short_id(r.alloc_id()));
     const auto* group = model::find_group(*record->job, record->alloc->task_group());
     const model::VolumeRequest* requested = nullptr;
@@ -27,7 +27,7 @@ Result<model::CSIClaim> claim_of_alloc(const State& state, const CSIClaimRequest
             group->volumes().contains(block) && (!requested || requested->read_only()))
             requested = &group->volumes().at(block);
     if (!requested)
-        return make_error(Code::FailedPrecondition, "allocation {} was not given volume {:?}",
+        return make_error(Code::FailedPrecondition, "allocation {} was not placed with volume {:?}",
                           short_id(r.alloc_id()), r.volume_id());
     auto claim = model::csi_claim_of(*requested);
     claim.set_alloc_id(r.alloc_id());

@@ -32,7 +32,7 @@ std::string infeasible_reason(const State& state, const HostVolume& volume, cons
     if (node.status() != model::kNodeStatusReady) return "not ready";
     if (volume.node_id().empty() && !node_ready(node)) return "not eligible";
     if (!node.attributes().contains("plugins.host_volume.mkdir.version"))
-        return "of a release without dynamic volumes";
+        return "without support for dynamic host volumes";
     if (const auto& plugin = volume.plugin_id();
         !plugin.empty() && !node.attributes().contains(fmt::format("plugins.host_volume.{}.version", plugin)))
         return fmt::format("without the plugin {:?}", plugin);
@@ -42,7 +42,7 @@ std::string infeasible_reason(const State& state, const HostVolume& volume, cons
     if (node.host_volumes().contains(volume.name()) || std::ranges::any_of(others, [&](const auto& other) {
             return other->name() == volume.name() && other->namespace_() == volume.namespace_();
         }))
-        return "with a volume of this name already";
+        return "with an existing volume of this name";
     return "";
 }
 
@@ -61,8 +61,9 @@ Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
         }
     });
     if (best) return best;
-    std::string text =
-        reasons.empty() ? (volume.node_id().empty() ? ": there is none" : ": none has this id") : "";
+    std::string text = reasons.empty() ? (volume.node_id().empty() ? ": the cluster has no nodes"
+                                                                   : ": no node has the requested ID")
+                                       : "";
     for (const auto& [why, nodes] : reasons)
         text += fmt::format("{} {} {}", text.empty() ? ":" : ",", nodes, why);
     return make_error(Code::InvalidArgument, "no node can take volume {:?}{}", volume.name(), text);
@@ -93,18 +94,18 @@ Result<HostVolume> admit_volume(Replica& replica, const cluster::VolumeWriteRequ
     }
     const auto before = volume_in(*state, volume.namespace_(), volume.id());
     if (!before)
-        return make_error(Code::NotFound, "volume {:?} not found: leave out the id for a new one",
+        return make_error(Code::NotFound, "volume {:?} not found: omit the ID to create a new volume",
                           volume.id());
     if (volume.name() != before->name() || volume.plugin_id() != before->plugin_id() ||
         (!volume.node_id().empty() && volume.node_id() != before->node_id()) ||
         (registers && volume.host_path() != before->host_path()))
-        return make_error(Code::InvalidArgument, "name, plugin, node and path of volume {} cannot change",
+        return make_error(Code::InvalidArgument, "the name, plugin, node and path of volume {} cannot change",
                           short_id(volume.id()));
     if (const int64_t most = volume.requested_capacity_max_bytes();
         !registers && most > 0 && most < before->capacity_bytes())
         return make_error(Code::InvalidArgument,
-                          "capacity_max is {} bytes, volume {} has {}: it cannot shrink", most,
-                          short_id(volume.id()), before->capacity_bytes());
+                          "capacity_max is {} bytes, but volume {} already has {} bytes: it cannot shrink",
+                          most, short_id(volume.id()), before->capacity_bytes());
     if (!registers) volume.set_capacity_bytes(before->capacity_bytes());
     volume.set_node_id(before->node_id());
     volume.set_node_pool(before->node_pool());
