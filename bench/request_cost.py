@@ -51,6 +51,7 @@ class FilledServer:
         self.add_node(count)
         # Children have no allocations, so that they finish at once.
         self.call("jobs", {"Job": job("parent", [task()], "batch", count=0) | {"ParameterizedJob": {}}})
+        self.set_schedule(YEARLY, 0)
         for _ in range(count):
             for name in writes:
                 WRITES[name](self)
@@ -61,7 +62,6 @@ class FilledServer:
 
     def add_periodic_runs(self) -> None:
         self.connection.close()  # it may have timed out
-        self.set_schedule(YEARLY, 0)
         for _ in range(self.count):
             self.call("job/cron/periodic/force", {})
         self.wait_until_idle()
