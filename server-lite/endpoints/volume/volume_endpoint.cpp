@@ -42,7 +42,7 @@ std::string infeasible_reason(const State& state, const HostVolume& volume, cons
     if (node.host_volumes().contains(volume.name()) || std::ranges::any_of(others, [&](const auto& other) {
             return other->name() == volume.name() && other->namespace_() == volume.namespace_();
         }))
-        return "with an existing volume of this name";
+        return "already using this volume name";
     return "";
 }
 
