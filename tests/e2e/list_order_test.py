@@ -45,7 +45,8 @@ class ListOrder(unittest.TestCase):
         for size in (1, 2, 3, 9):
             self.assertEqual(self.pages("/v1/service/web?namespace=*", size), expected)
             self.assertEqual(self.pages("/v1/service/web?namespace=*&reverse=true", size), expected[::-1])
-        for prefix, names in (("", ["db", "web"]), ("w", ["web"]), ("x", [])):
+        for prefix in ("", "w", "x"):
+            names = [name for name in ("db", "web") if name.startswith(prefix)]
             listed = self.agent.get(f"/v1/services?namespace=*&prefix={prefix}")
             self.assertEqual([(row["Namespace"], one["ServiceName"], one["Tags"])
                               for row in listed for one in row["Services"]],
