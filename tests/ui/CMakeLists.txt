@@ -7,3 +7,7 @@ drover_python_test(NAME ui_footprint LABEL e2e SCRIPT footprint_test.py TIMEOUT 
 drover_python_test(NAME ui_editing LABEL e2e SCRIPT editing_test.py TIMEOUT 600)
 drover_python_test(NAME ui_daily_tasks LABEL e2e SCRIPT daily_tasks_test.py TIMEOUT 900)
 drover_python_test(NAME ui_waiting_tasks LABEL long SCRIPT waiting_tasks_test.py TIMEOUT 600)
+# Its pure functions, in Node.js.
+if(PROJECT_IS_TOP_LEVEL AND DROVER_NODE AND NOT DROVER_SANITIZE)
+  drover_test_entry(NAME ui_logic COMMAND ${DROVER_NODE} ${CMAKE_CURRENT_SOURCE_DIR}/logic_test.mjs)
+endif()

@@ -122,6 +122,8 @@ class Attention(AclPageTest):
         page = self.visit("/ui/jobs/api")
         page.see("degraded", within=".head")
         page.see("critical", HTML, within="[aria-label=Services]")
+        page.see("1 unhealthy", within=".group")
+        page.see("checks failing", within="[aria-label=Allocations]")
         page.click("api.g[0]")
         page.see("used of 16 MiB reserved")
         page.see("critical", within="[aria-label=Services]")
@@ -131,7 +133,8 @@ class Attention(AclPageTest):
 
     def test_runs_are_grouped_under_their_parent(self) -> None:
         page = self.visit("/ui/jobs")
-        page.see("last run failed", "1 failed, 2 complete", within="tbody")
+        page.see("last run failed", "1 failed, 2 complete", "1 unhealthy", within="tbody")
+        page.see("2 complete runs", "1 failed + 1 run", within=".chips")
         self.assertNotIn("dispatch-", page.text())
         page.press("3 runs")
         page.click("Job", "th button")

@@ -195,6 +195,14 @@ class DailyTasks(AclPageTest):
         page.click("Deregister")
         self.saved()
         self.assertEqual(self.api("GET", "/v1/volumes?type=csi"), [])
+        volumes = {name: {"Name": name, "Type": "host", "Source": name} for name in ("scratch", "models")}
+        self.register(job("mounter", [task(command="/bin/true", args=())], "batch", Volumes=volumes))
+        alloc = wait_for("mounter ends", lambda: [each for each in self.api("GET", "/v1/job/mounter/allocations")
+                                                  if each["ClientStatus"] == "complete"])[0]
+        self.visit(f"/ui/allocations/{alloc['ID']}").see("models", within="[aria-label=Volumes] a[href*=clients]")
+        page.click("scratch", "[aria-label=Volumes] a[href*=volumes]")
+        page.see(str(path))
+        self.api("DELETE", "/v1/job/mounter?purge=true")
         self.search("scratch").type(ENTER)
         page.click("Delete")
         self.saved()
@@ -308,7 +316,7 @@ class DailyTasks(AclPageTest):
         self.api("PUT", "/v1/acl/binding-rule", {"AuthMethod": "vault", "BindType": "policy", "BindName": "read-only"})
         self.use_token("")
         page = self.visit("/ui/settings/tokens?code=a&state=b")
-        page.see("did not begin in this browser tab")
+        page.see("was not started in this browser tab")
 
         def authorize() -> None:
             page.until("the browser is at Vault", lambda: page.url().startswith(vault.address))

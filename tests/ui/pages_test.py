@@ -39,7 +39,7 @@ class Pages(PageTest):
     def setUpClass(cls) -> None:
         super().setUpClass()
         cls.agent = start(cls.stack, node("alpha", "dc1", HTML) + gpus(2))
-        client_of(cls.agent, cls.stack, node("beta", "dc2", "r2"))
+        client_of(cls.agent, cls.stack, node("beta", "dc2", "r2", "memory_total_mb = 64"))
         wait_nodes(cls.agent, 2)
         resources = {"CPU": 500, "MemoryMB": 64, "Devices": [{"Name": "gpu", "Count": 1}]}
         service = {"Name": "shop", "Provider": "nomad", "PortLabel": "http", "Tags": [HTML]}
@@ -65,6 +65,8 @@ class Pages(PageTest):
         page.click("web", ".legend button")
         page.see("web is on 1 node")
         self.assertEqual(page.text(".tile.faded b"), "beta")
+        page.click("beta", ".tile")
+        page.see("host-wide", within="main aside [aria-label=Memory]")
         page.click("alpha", ".tile")
         page.see("Unreserved:", "500 MHz · 64 MiB · 1 GPU", within="main aside")
         page.click("web", ".legend a")
@@ -83,6 +85,11 @@ class Pages(PageTest):
         page.fill("dialog input", "2")
         page.click("Scale")
         page.see("2 running")
+        page.click("Restart", ".head > .row > button")
+        page.click("Restart", "dialog button")
+        page.see("Restarted.", within=".toasts")
+        allocs = self.agent.get("/v1/allocations")
+        self.assertEqual([each["TaskStates"]["t"]["Restarts"] for each in allocs if "odd" in each["JobID"]], [1, 1])
         for verb in ("Stop", "Purge"):
             page.click(verb, ".head > .row > button")
             page.click(verb, "dialog button")

@@ -23,12 +23,6 @@ export function useJobs(path, when) {
   return unsupported ? plain : withHealth;
 }
 
-export function jobHealth({ Health, Status }) {
-  if (['failed', 'degraded'].includes(Health?.LastRunStatus)) return 'last run failed';
-  if (Health?.Waits && ['starting', 'deploying', 'scheduled'].includes(Health.Status)) return 'waiting';
-  return Health?.Status ?? Status;
-}
-
 export const jobJson = (job) => JSON.stringify(job, (_, value) => value ?? undefined, 2);
 
 // Returns the job file that was submitted, or null. Stopping a job creates a version without a file, so for a stopped

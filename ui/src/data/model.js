@@ -53,7 +53,7 @@ export function matcher(search) {
 const TONES = {
   good: 'running ready healthy successful alive passing success succeeded eligible leader',
   busy: 'pending starting initializing reattaching deploying scheduled',
-  warn: 'blocked queued waiting degraded draining paused ineligible unknown disconnected warning backing_off held preempted interrupted',
+  warn: 'blocked queued waiting degraded draining paused ineligible unknown disconnected warning backing_off held preempted interrupted checks_failing',
   bad: 'failed lost down unhealthy critical failure expired last_run_failed timed-out',
 };
 const TONE_OF = new Map(Object.entries(TONES).flatMap(([tone, all]) => all.split(' ').map((word) => [word, tone])));
@@ -83,6 +83,19 @@ export const devicesOf = (alloc) =>
       })),
     ),
   );
+
+// Lists an allocation's volume requests, each with its actual Source and the `mounts` of the tasks.
+export function volumesOf(alloc) {
+  const group = alloc.Job?.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
+  return entries(group?.Volumes).map(([Name, volume]) => ({
+    ...volume,
+    Name,
+    Source: volume.PerAlloc ? volume.Source + alloc.Name.slice(alloc.Name.lastIndexOf('[')) : volume.Source,
+    mounts: group.Tasks.flatMap((task) =>
+      (task.VolumeMounts ?? []).filter(({ Volume }) => Volume === Name).map((at) => `${task.Name}: ${at.Destination}`),
+    ),
+  }));
+}
 
 export const shareText = ({ share, memory }) => (memory ? megabytes(memory) : percent(share, 1));
 

@@ -32,7 +32,7 @@ export async function finishOidc() {
   const pending = JSON.parse(sessionStorage.getItem(PENDING));
   sessionStorage.removeItem(PENDING);
   go(pending?.back ?? '/ui/tokens', { replace: true });
-  if (!pending) throw new Error('this sign-in did not begin in this browser tab');
+  if (!pending) throw new Error('this sign-in was not started in this browser tab');
   if (query.has('error')) throw new Error(query.get('error_description') ?? query.get('error'));
   const callback = { State: query.get('state'), Code: query.get('code'), Iss: query.get('iss') ?? '' };
   const issued = await call('complete-auth', { ...pending.login, ...callback });

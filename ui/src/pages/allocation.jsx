@@ -3,7 +3,7 @@
 import { useMemo } from 'preact/hooks';
 import { canExec, useCan } from '../data/access.js';
 import { put, v1 } from '../data/api.js';
-import { useAllocs, useQuery } from '../data/live.js';
+import { ofJob, useAllocs, useQuery } from '../data/live.js';
 import {
   count,
   devicesOf,
@@ -18,6 +18,7 @@ import {
 } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Action } from '../parts/action.jsx';
+import { AllocVolumes } from '../parts/alloc_volumes.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
 import {
   Ago,
@@ -131,6 +132,10 @@ function Tasks({ alloc }) {
 
 function Overview({ alloc }) {
   const allocs = useMemo(() => [alloc], [alloc]);
+  const services = useQuery(
+    v1`allocation/${alloc.ID}/services?namespace=${alloc.Namespace}`,
+    ofJob(alloc.JobID, alloc.Namespace, 'Service'),
+  ).data;
   const ports = alloc.AllocatedResources?.Shared?.Ports?.map(
     (port) => `${port.Label} ${hostPort(port.HostIP, port.Value)}`,
   );
@@ -158,11 +163,8 @@ function Overview({ alloc }) {
         <Graphs id={alloc.ID} given={takes(alloc)} diskSize={alloc.AllocatedResources?.Shared?.DiskMB ?? 0} />
       )}
       <Tasks alloc={alloc} />
-      <ServiceChecks
-        path={v1`allocation/${alloc.ID}/services?namespace=${alloc.Namespace}`}
-        job={alloc.JobID}
-        namespace={alloc.Namespace}
-      />
+      <AllocVolumes alloc={alloc} />
+      <ServiceChecks instances={services} namespace={alloc.Namespace} />
       {alloc.Job && <TaskActions job={alloc.Job} allocs={allocs} />}
       <Events allocs={allocs} />
     </>

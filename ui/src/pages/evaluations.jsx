@@ -35,10 +35,10 @@ const COLUMNS = [
     cell: (each) => <span class="mono">{short(each.ID)}</span>,
     width: '120px',
   },
-  { name: 'Job', by: (each) => each.JobID },
+  { name: 'Job', by: (each) => each.JobID, width: 'content' },
   { name: 'Status', by: urgency, cell: (each) => <Status of={each.Status} />, width: '120px' },
-  { name: 'Triggered by', by: (each) => each.TriggeredBy },
-  { name: 'Outcome', by: why, width: '30%' },
+  { name: 'Triggered by', by: (each) => each.TriggeredBy, width: 'content' },
+  { name: 'Outcome', by: why, width: 'content' },
   { name: 'Created', by: (each) => each.CreateIndex, cell: (each) => <Ago time={each.CreateTime} />, width: '120px' },
 ];
 

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The job page: the cause of a failure, task groups, services and history.
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { useCan } from '../data/access.js';
 import { conflict, put, remove, v1 } from '../data/api.js';
-import { jobHealth, jobJson, submissionOf, useJobs } from '../data/jobs.js';
+import { jobJson, submissionOf, useJobs } from '../data/jobs.js';
 import { ofJob, useAllocs, useLinked, useQuery } from '../data/live.js';
 import { entries, groupBy, isActive, megabytes, megahertz, sum } from '../data/model.js';
 import { go, to, useParam } from '../data/route.js';
+import { jobHealth, withChecks } from '../data/summaries.js';
 import { Action, Field } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
 import { Ago, Card, Counts, Empty, Facts, Head, Loaded, Search, Tabs, Tags } from '../parts/basics.jsx';
@@ -14,6 +15,7 @@ import { Deployment, inProgress } from '../parts/deployment.jsx';
 import { JobDiagnosis, JobWaits } from '../parts/diagnosis.jsx';
 import { Diff } from '../parts/diff.jsx';
 import { Failures } from '../parts/failures.jsx';
+import { RestartButton } from '../parts/job_restart.jsx';
 import { DispatchButton, JobLinks, NextLaunch } from '../parts/job_tools.jsx';
 import { QueuePosition } from '../parts/queue.jsx';
 import { RunCard } from '../parts/run.jsx';
@@ -47,9 +49,8 @@ function explainConflict(error) {
 
 function Group({ job, group, allocs, queued }) {
   const counted = job.Type.endsWith('batch') ? allocs : allocs.filter(isActive);
-  const counts = Object.fromEntries(
-    [...groupBy(counted, (alloc) => alloc.ClientStatus)].map(([s, l]) => [s, l.length]),
-  );
+  const statusOf = (alloc) => (alloc.checksFailing ? 'unhealthy' : alloc.ClientStatus);
+  const counts = Object.fromEntries([...groupBy(counted, statusOf)].map(([status, some]) => [status, some.length]));
   const scale = ({ count }) =>
     put(pathOf(job, '/scale'), {
       Count: Number(count),
@@ -115,7 +116,9 @@ function Overview({ job, summary, health }) {
   const queued = (name) => summary?.Summary?.[name]?.Queued ?? 0;
   const failed =
     !job.Stop && job.TaskGroups.some(({ Name }) => queued(Name)) && evals.find((each) => each.FailedTGAllocs);
-  const byGroup = groupBy(allocs.data ?? [], (alloc) => alloc.TaskGroup);
+  const services = useQuery(pathOf(job, '/services'), ofJob(job.ID, job.Namespace, 'Service')).data;
+  const checked = useMemo(() => withChecks(allocs.data ?? [], services), [allocs.data, services]);
+  const byGroup = groupBy(checked, (alloc) => alloc.TaskGroup);
   return (
     <>
       <Facts
@@ -164,11 +167,11 @@ function Overview({ job, summary, health }) {
           tools={<Search label="Filter allocations" value={search} onInput={setSearch} />}
         >
           <Loaded query={allocs} what="allocations">
-            {(list) => <AllocTable allocs={list} search={search} />}
+            {() => <AllocTable allocs={checked} search={search} />}
           </Loaded>
         </Card>
       )}
-      <ServiceChecks path={pathOf(job, '/services')} job={job.ID} namespace={job.Namespace} />
+      <ServiceChecks instances={services} namespace={job.Namespace} />
       <TaskActions job={job} allocs={allocs.data ?? []} />
     </>
   );
@@ -301,6 +304,7 @@ function Buttons({ job }) {
           Run now
         </Action>
       )}
+      {!job.Stop && !hasRuns(job) && job.Status === 'running' && <RestartButton job={job} />}
       {job.Stop && (
         <Action need="submit-job|register-job" namespace={job.Namespace} run={start} done="Started.">
           Start

@@ -2,20 +2,14 @@
 // The jobs page: lists all jobs that the ACL token may read, with their health.
 import { useState } from 'preact/hooks';
 import { useCan } from '../data/access.js';
-import { jobHealth, useJobs } from '../data/jobs.js';
+import { useJobs } from '../data/jobs.js';
 import { count, groupBy, matcher, tone } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
+import { healthCounts, healthFilters, jobHealth, keyOf } from '../data/summaries.js';
 import { Ago, Counts, Head, Loaded, Search, Status } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
-function Allocs({ job }) {
-  if (!job.Health) return null;
-  const counts = ['Running', 'Starting', 'Queued', 'Unknown', 'Failed', 'Complete'].map((name) => [
-    name.toLowerCase(),
-    job.Health[name],
-  ]);
-  return <Counts of={Object.fromEntries(counts)} whole={job.Health.Desired} />;
-}
+const Allocs = ({ job }) => job.Health && <Counts of={healthCounts(job.Health)} whole={job.Health.Desired} />;
 
 function Runs({ runs, open, toggle }) {
   if (!runs.length) return <span class="dim">no runs</span>;
@@ -30,7 +24,6 @@ function Runs({ runs, open, toggle }) {
   );
 }
 
-const keyOf = (job, id = job.ID) => `${id}@${job.Namespace}`;
 const isParent = (job) => job.Periodic || job.ParameterizedJob;
 const typeOf = (job) => (job.ParameterizedJob ? 'parameterized' : job.Periodic ? 'periodic' : job.Type);
 
@@ -101,8 +94,8 @@ export function Jobs() {
   const [search, setSearch] = useParam('q');
   const [health, setHealth] = useParam('health');
   const fits = matcher(search);
-  const shown = (job) =>
-    (!health || jobHealth(job) === health) && fits(job.ID, job.Namespace, typeOf(job), jobHealth(job));
+  const found = (job) => fits(job.ID, job.Namespace, typeOf(job), jobHealth(job));
+  const shown = (job) => (!health || jobHealth(job) === health) && found(job);
   return (
     <>
       <Head title="Jobs">
@@ -118,19 +111,11 @@ export function Jobs() {
           <>
             <div class="row chips">
               {health && <button onClick={() => setHealth('')}>All</button>}
-              {[...groupBy(jobs, jobHealth)]
-                .sort(([a], [b]) => a.localeCompare(b))
-                .map(([name, some]) => (
-                  <button
-                    key={name}
-                    aria-pressed={name === health}
-                    onClick={() => setHealth(name === health ? '' : name)}
-                  >
-                    <span class={`status ${tone(name)}`}>
-                      {some.length} {name}
-                    </span>
-                  </button>
-                ))}
+              {healthFilters(jobs, found).map(([name, label]) => (
+                <button key={name} aria-pressed={name === health} onClick={() => setHealth(name === health ? '' : name)}>
+                  <span class={`status ${tone(name)}`}>{label}</span>
+                </button>
+              ))}
             </div>
             <JobTable jobs={jobs} matches={shown} tall empty={jobs.length ? 'No job matches.' : 'No jobs yet.'} />
           </>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The service pages: addresses and check results.
 import { v1 } from '../data/api.js';
-import { ofJob, topics, useQuery } from '../data/live.js';
+import { topics, useQuery } from '../data/live.js';
 import { count, hostPort, matcher } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Long } from '../parts/action.jsx';
@@ -59,7 +59,7 @@ const INSTANCE_COLUMNS = [
   {
     name: 'Address',
     by: ({ Address, Port }) => hostPort(Address, Port),
-    width: '18%',
+    width: 'content',
   },
   {
     name: 'Status',
@@ -67,27 +67,26 @@ const INSTANCE_COLUMNS = [
     width: '120px',
     cell: (instance) => <Status of={instance.Checks?.length ? instance.Status : 'no checks'} />,
   },
-  { name: 'Checks', cell: (instance) => <Long text={checkResults(instance)} />, width: '32%' },
-  { name: 'Job', by: (instance) => instance.JobID, cell: (instance) => <JobLink of={instance} /> },
-  { name: 'Allocation', cell: (instance) => <AllocLink id={instance.AllocID} /> },
-  { name: 'Datacenter', by: (instance) => instance.Datacenter },
+  { name: 'Checks', by: checkResults, cell: (instance) => <Long text={checkResults(instance)} />, width: 'content' },
+  { name: 'Job', by: (instance) => instance.JobID, cell: (instance) => <JobLink of={instance} />, width: 'content' },
+  { name: 'Allocation', cell: (instance) => <AllocLink id={instance.AllocID} />, width: '110px' },
+  { name: 'Datacenter', by: (instance) => instance.Datacenter, width: 'content' },
 ];
 
 const OWN_COLUMNS = [
-  { name: 'Service', by: (instance) => instance.ServiceName },
+  { name: 'Service', by: (instance) => instance.ServiceName, width: 'content' },
   ...['Status', 'Checks', 'Address', 'Allocation'].map((name) => INSTANCE_COLUMNS.find((each) => each.name === name)),
 ];
 
 // Lists the service instances of a job or an allocation, the failing ones first.
-export function ServiceChecks({ path, job, namespace }) {
-  const rows = useQuery(path, ofJob(job, namespace, 'Service')).data;
+export function ServiceChecks({ instances, namespace }) {
   return (
-    rows?.length > 0 && (
+    instances?.length > 0 && (
       <Card title="Services" kind="flush">
         <Table
           label="Services"
           columns={OWN_COLUMNS}
-          rows={rows}
+          rows={instances}
           order="Status"
           href={(instance) => to.service(instance.ServiceName, namespace)}
         />

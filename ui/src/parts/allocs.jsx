@@ -1,23 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The allocation table shared by all pages that list allocations.
 import { useMemo } from 'preact/hooks';
-import { ended, matcher, short } from '../data/model.js';
+import { matcher, short } from '../data/model.js';
 import { to } from '../data/route.js';
+import { allocDetails } from '../data/summaries.js';
 import { Ago, Status } from './basics.jsx';
 import { Table } from './table.jsx';
 
-function note(alloc) {
-  if (alloc.DesiredStatus !== 'run') return ended(alloc) ? alloc.DesiredDescription : 'stopping';
-  const { Canary, Healthy } = alloc.DeploymentStatus ?? {};
-  const failed = Object.values(alloc.TaskStates ?? {}).find((state) => state.Failed);
-  const exit = failed?.Events?.findLast((event) => event.Type === 'Terminated');
-  return [exit && `exit code ${exit.ExitCode}`, Canary && 'canary', Healthy === false && 'unhealthy']
-    .filter(Boolean)
-    .join(', ');
-}
-
 const COLUMNS = [
-  { name: 'Allocation', by: (alloc) => alloc.Name, width: '23%' },
+  { name: 'Allocation', by: (alloc) => alloc.Name, width: 'content' },
   {
     name: 'ID',
     by: (alloc) => alloc.ID,
@@ -30,10 +21,10 @@ const COLUMNS = [
     cell: (alloc) => <Status of={alloc.ClientStatus} />,
     width: '110px',
   },
-  { name: 'Node', by: (alloc) => alloc.NodeName },
+  { name: 'Node', by: (alloc) => alloc.NodeName, width: 'content' },
   { name: 'Version', by: (alloc) => alloc.JobVersion, width: '90px' },
-  { name: 'Details', by: note, width: '20%' },
-  { name: 'Created', by: (alloc) => alloc.CreateTime, cell: (alloc) => <Ago time={alloc.CreateTime} /> },
+  { name: 'Details', by: allocDetails, width: 'content' },
+  { name: 'Created', by: (alloc) => alloc.CreateTime, cell: (alloc) => <Ago time={alloc.CreateTime} />, width: '110px' },
 ];
 
 export function AllocTable({ allocs, search = '', without = [], tall }) {

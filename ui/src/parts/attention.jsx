@@ -25,6 +25,8 @@ const KINDS = {
   'drain-paused': 'Drain paused',
   'disk-kept': 'Disk kept',
   'disk-full': 'Disk full',
+  'disk-pressure': 'Disk pressure',
+  'runtime-unpatched': 'Runtime unpatched',
   'device-unhealthy': 'Device unhealthy',
   'device-not-released': 'Device not released',
   'driver-unhealthy': 'Driver unhealthy',
@@ -107,7 +109,7 @@ export function Attention() {
           <Row key={`${of.Kind} ${pageOf(of)} ${of.JobID ?? of.Subject + of.Description}`} of={of} />
         ))}
       </ul>
-      {expanded && Total > all.length && <p class="empty">{number(Total - all.length)} more are not listed.</p>}
+      {expanded && Total > all.length && <p class="empty">{number(Total - all.length)} more not shown.</p>}
     </Card>
   );
 }

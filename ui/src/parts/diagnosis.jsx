@@ -7,6 +7,7 @@ import { useQuery } from '../data/live.js';
 import { entries, moment, tone } from '../data/model.js';
 import { to } from '../data/route.js';
 import { useWork } from '../data/signal.js';
+import { failureEvent, isExit } from '../data/summaries.js';
 import { Ago, AllocLink, Card, Facts, Loaded, NodeLink } from './basics.jsx';
 import { ESCAPES } from './logs.jsx';
 import { eventTone, timeText } from './timeline.jsx';
@@ -65,7 +66,8 @@ function TaskDetails({ alloc, task, facts }) {
   const can = useCan();
   const state = alloc.TaskStates[task];
   const events = state.Events ?? [];
-  const exit = state.State !== 'running' && events.findLast((event) => event.Type === 'Terminated');
+  const cause = state.State !== 'running' && (failureEvent(state) ?? events.findLast(isExit));
+  const exit = isExit(cause) ? cause : null;
   return (
     <>
       <Facts

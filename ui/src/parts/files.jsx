@@ -100,7 +100,7 @@ export function Files({ alloc: { ID: id } }) {
         )}
         <button onClick={refresh}>Refresh</button>
       </div>
-      <Loaded key={`${round} ${path}`} query={stat} what="its files">
+      <Loaded key={`${round} ${path}`} query={stat} what="the files">
         {({ IsDir, Size }) =>
           IsDir ? <Folder id={id} path={path} parts={parts} /> : <File id={id} path={path} size={Size} />
         }

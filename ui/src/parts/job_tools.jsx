@@ -12,10 +12,10 @@ import { Field, prefixed } from './form.jsx';
 const PAYLOAD_BYTES_MAX = 16 << 10;
 
 async function dispatch(job, { text = '', file, priority, ...values }) {
-  if (text && file.name) throw new Error('Give the payload as text or as a file, not both.');
+  if (text && file.name) throw new Error('Provide the payload as text or as a file, not both.');
   const payload = file?.name ? file : new Blob([text]);
   if (payload.size > PAYLOAD_BYTES_MAX)
-    throw new Error(`The payload has ${bytes(payload.size)}, expected at most ${bytes(PAYLOAD_BYTES_MAX)}.`);
+    throw new Error(`The payload is ${bytes(payload.size)}; the limit is ${bytes(PAYLOAD_BYTES_MAX)}.`);
   const { DispatchedJobID } = await put(v1`job/${job.ID}/dispatch?namespace=${job.Namespace}`, {
     Meta: Object.fromEntries(prefixed(values, 'meta')),
     Payload: base64(new Uint8Array(await payload.arrayBuffer())),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows what allocations have reserved of a resource beside what is really used.
-import { percent } from '../data/model.js';
+import { RESOURCES, percent } from '../data/model.js';
 import '../styles/health.css';
 import { Bar } from './basics.jsx';
 
@@ -18,13 +18,21 @@ export function Meter({ label, amount, whole, colour, parts = [[amount, colour]]
   );
 }
 
+// Nodes measure the whole host. It can use more than the node offers to jobs, which `reserved`, `memory_total_mb` and
+// `cpu_total_compute` lower. A percentage would be meaningless then.
+const exceeds = (used, whole) => used > whole;
+
 export function ResourceGauge({ resource: { name, text }, whole, reserved, used, parts }) {
   const row = (label, amount, look) => (
     <div>
       <small>
         {label} <span>{amount == null ? 'not measured' : text(amount)}</span>
       </small>
-      <Meter label={`${name} ${label.toLowerCase()}`} amount={amount} whole={whole} {...look} />
+      {label === 'Used' && exceeds(amount, whole) ? (
+        <small class="host-wide">host-wide; more than jobs can reserve</small>
+      ) : (
+        <Meter label={`${name} ${label.toLowerCase()}`} amount={amount} whole={whole} {...look} />
+      )}
     </div>
   );
   return (
@@ -43,7 +51,11 @@ export function ResourceGauge({ resource: { name, text }, whole, reserved, used,
 export const ResourceCell = ({ name, whole, reserved, used }) => (
   <span class="meters">
     <Meter label={`${name} reserved`} amount={reserved} whole={whole} colour={RESERVED} />
-    <Meter label={`${name} used`} amount={used} whole={whole} colour={USED} />
+    {exceeds(used, whole) ? (
+      <small class="host-wide">{RESOURCES.find((each) => each.name === name).text(used)} host-wide</small>
+    ) : (
+      <Meter label={`${name} used`} amount={used} whole={whole} colour={USED} />
+    )}
   </span>
 );
 

@@ -9,6 +9,9 @@ import { Table } from './table.jsx';
 
 const runTime = ({ StartTime, FinishTime }) => (FinishTime ? moment(FinishTime) - moment(StartTime) : -1);
 
+// The code 0 says nothing about a failure, such as that of a driver.
+const exitCode = ({ Status, ExitCode }) => (Status === 'failed' && !ExitCode ? null : ExitCode);
+
 const COLUMNS = [
   {
     name: 'Index',
@@ -18,7 +21,7 @@ const COLUMNS = [
   },
   { name: 'Group', by: (row) => row.Group },
   { name: 'Status', by: (row) => row.Status, cell: (row) => <Status of={row.Status} /> },
-  { name: 'Exit code', by: (row) => row.ExitCode ?? -1, cell: (row) => row.ExitCode ?? '–' },
+  { name: 'Exit code', by: (row) => exitCode(row) ?? -1, cell: (row) => exitCode(row) ?? '–' },
   { name: 'Attempts', by: (row) => row.Attempts },
   { name: 'Run time', by: runTime, cell: (row) => (row.FinishTime ? duration(runTime(row)) : '–') },
   { name: 'Allocation', cell: (row) => row.AllocID && <AllocLink id={row.AllocID} /> },
@@ -44,7 +47,7 @@ export function RunCard({ job }) {
       <Facts
         of={{
           [run.Ended ? 'Outcome' : 'Progress']: <Status of={run.Status} />,
-          'Exit code': run.ExitCode?.toString(),
+          'Exit code': exitCode(run),
           Submitter: run.Submitter,
           Indexes: entries(run.Counts)
             .map(([status, count]) => `${count} ${status}`)

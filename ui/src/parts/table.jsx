@@ -2,11 +2,13 @@
 // Virtualized tables: only visible rows are in the DOM. A table is one tab stop, and arrow keys move between rows.
 import { Virtualizer, elementScroll, observeElementOffset, observeElementRect } from '@tanstack/virtual-core';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { compare } from '../data/model.js';
+import { compare, sum } from '../data/model.js';
 import { go } from '../data/route.js';
 import { Empty } from './basics.jsx';
 
 const ROW_PX = 38; // must match the height in the style sheet
+const CONTENT_CHARS_MAX = 60;
+const PADDING_CHARS = 5;
 
 export function useWindow(count, rowPx, more = {}) {
   const scroller = useRef();
@@ -39,8 +41,25 @@ function sorted(rows, column, sign) {
   return keyed.map(([, row]) => row);
 }
 
+// Returns the columns' CSS widths. Browsers scale percentages down to the space that the pixel widths leave.
+function widthsOf(columns, rows) {
+  const longest = ({ name, by }) => rows.reduce((most, row) => Math.max(most, by(row)?.length ?? 0), name.length);
+  const chars = columns.map((column) =>
+    column.width === 'content' ? Math.min(longest(column), CONTENT_CHARS_MAX) + PADDING_CHARS : 0,
+  );
+  const total = sum(chars, Number);
+  return columns.map(({ width }, at) => (chars[at] ? `${(100 * chars[at]) / total}%` : width));
+}
+
+// Gives a cell whose text is cut off a tooltip with all of it.
+function revealText({ target }) {
+  const cell = target.closest('td');
+  if (cell) cell.title = cell.scrollWidth > cell.clientWidth ? cell.textContent : '';
+}
+
 // A column is {name, by, cell, width}. `by` returns the sort key, which is also shown if there is no `cell`. `href`
-// makes each row a link. `order` is a column name, prefixed with "-" for descending order.
+// makes each row a link. `order` is a column name, prefixed with "-" for descending order. Columns with the width
+// "content" share the free space in proportion to their longest text; the other columns then need widths in pixels.
 export function Table({ label, columns, rows, href, order: firstOrder = '', empty, tall }) {
   const [order, setOrder] = useState(firstOrder);
   const [cursor, setCursor] = useState(0);
@@ -55,6 +74,7 @@ export function Table({ label, columns, rows, href, order: firstOrder = '', empt
       ),
     [rows, order],
   );
+  const widths = useMemo(() => widthsOf(columns, rows), [rows, columns.length]);
   const { scroller, shown, above, below } = useWindow(list.length, ROW_PX);
   const stop = shown.includes(cursor) ? cursor : shown[0];
 
@@ -83,9 +103,9 @@ export function Table({ label, columns, rows, href, order: firstOrder = '', empt
       <table aria-label={label} aria-rowcount={list.length + 1} hidden={!list.length}>
         <thead>
           <tr>
-            {columns.map(({ name, by, width }) => (
+            {columns.map(({ name, by }, at) => (
               <th
-                style={{ width }}
+                style={{ width: widths[at] }}
                 aria-sort={name !== sortedBy ? null : order[0] === '-' ? 'descending' : 'ascending'}
               >
                 {by ? <button onClick={() => setOrder(order === name ? `-${name}` : name)}>{name}</button> : name}
@@ -93,7 +113,7 @@ export function Table({ label, columns, rows, href, order: firstOrder = '', empt
             ))}
           </tr>
         </thead>
-        <tbody onKeyDown={onKeyDown}>
+        <tbody onKeyDown={onKeyDown} onMouseOver={revealText}>
           <tr key="above" aria-hidden="true" style={{ height: above }} />
           {shown.map((at) => (
             <tr

@@ -116,7 +116,7 @@ export default function TaskTerminal({ id, task, state, children }) {
         />
       ) : (
         <div class="console">
-          <Empty>{running ? `Open runs the command in task ${task}.` : 'The task is not running.'}</Empty>
+          <Empty>{running ? `Select Open to run the command in task ${task}.` : 'The task is not running.'}</Empty>
         </div>
       )}
     </>

@@ -128,7 +128,7 @@ export function UsageChart() {
           rows?.length ? (
             <Chart key={name} rows={rows} start={start} range={range} />
           ) : (
-            <Empty>No GPU was reserved in this period.</Empty>
+            <Empty>No GPUs were reserved in this period.</Empty>
           )
         }
       </Loaded>
