@@ -23,7 +23,7 @@ test('filters count runs apart from the jobs that they are folded under', () => 
 test('allocations with failing checks do not count as running', () => {
   const Health = { Status: 'deploying', Running: 2, Starting: 1, Unhealthy: 2 };
   const counts = (health) => ['running', 'unhealthy', 'starting'].map((name) => healthCounts(health)[name]);
-  assert.equal(jobHealth({ Health }), 'checks failing');
+  assert.equal(jobHealth({ Health }), 'unhealthy');
   assert.deepEqual(counts(Health), [0, 2, 1]);
   assert.equal(jobHealth({ Health: { ...Health, Unhealthy: 1 } }), 'deploying');
   assert.equal(jobHealth({ Health: { Status: 'deploying', Running: 0 } }), 'deploying');

@@ -5,7 +5,7 @@ import { compare, count, ended, groupBy, moment, number } from './model.js';
 export function jobHealth({ Health, Status }) {
   if (['failed', 'degraded'].includes(Health?.LastRunStatus)) return 'last run failed';
   if (Health?.Waits && ['starting', 'deploying', 'scheduled'].includes(Health.Status)) return 'waiting';
-  if (Health?.Status === 'deploying' && Health.Unhealthy >= Health.Running) return 'checks failing';
+  if (Health?.Status === 'deploying' && Health.Unhealthy >= Health.Running) return 'unhealthy';
   return Health?.Status ?? Status;
 }
 
