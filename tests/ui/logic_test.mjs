@@ -33,14 +33,16 @@ test('allocations with failing checks do not count as running', () => {
 test('a failed allocation is summed up by its cause', () => {
   const details = (events, more) => {
     const Events = [{ Type: 'Started' }, ...events, { Type: 'Not Restarting', FailsTask: true }];
-    return allocDetails({ ClientStatus: 'failed', DesiredStatus: 'run', TaskStates: { t: { Failed: true, Events } }, ...more });
+    const TaskStates = { t: { Failed: true, Events } };
+    return allocDetails({ ClientStatus: 'failed', DesiredStatus: 'run', TaskStates, ...more });
   };
   const exit = (ExitCode, Message) => ({ Type: 'Terminated', ExitCode, Message });
   const driver = { Type: 'Driver Failure', DisplayMessage: 'no such file' };
   assert.equal(details([exit(3)]), 'exit code 3');
   assert.equal(details([exit(0), { Type: 'Restarting', StartDelay: 1 }, driver]), 'Driver Failure: no such file');
   assert.equal(details([exit(0, 'plugin died')]), 'plugin died');
-  assert.equal(details([{ Type: 'Restart Signaled', DisplayMessage: 'unhealthy' }, exit(0)]), 'Restart Signaled: unhealthy');
+  const signaled = { Type: 'Restart Signaled', DisplayMessage: 'unhealthy' };
+  assert.equal(details([signaled, exit(0)]), 'Restart Signaled: unhealthy');
   assert.equal(details([exit(3)], { DesiredStatus: 'stop', NextAllocation: 'b' }), 'exit code 3, rescheduled');
 });
 

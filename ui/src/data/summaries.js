@@ -53,7 +53,8 @@ export function failureEvent({ Events, Failed }) {
 }
 
 // Checks whether an event has a task's exit status. A driver that cannot get it reports a message and the code 0.
-export const isExit = (event) => event?.Type === 'Terminated' && Boolean(event.ExitCode || event.Signal || !event.Message);
+export const isExit = (event) =>
+  event?.Type === 'Terminated' && Boolean(event.ExitCode || event.Signal || !event.Message);
 
 function failureText(event) {
   if (event.Type !== 'Terminated') return `${event.Type}: ${event.DisplayMessage}`;

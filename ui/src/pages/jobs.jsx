@@ -112,7 +112,11 @@ export function Jobs() {
             <div class="row chips">
               {health && <button onClick={() => setHealth('')}>All</button>}
               {healthFilters(jobs, found).map(([name, label]) => (
-                <button key={name} aria-pressed={name === health} onClick={() => setHealth(name === health ? '' : name)}>
+                <button
+                  key={name}
+                  aria-pressed={name === health}
+                  onClick={() => setHealth(name === health ? '' : name)}
+                >
                   <span class={`status ${tone(name)}`}>{label}</span>
                 </button>
               ))}

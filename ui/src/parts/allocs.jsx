@@ -24,7 +24,12 @@ const COLUMNS = [
   { name: 'Node', by: (alloc) => alloc.NodeName, width: 'content' },
   { name: 'Version', by: (alloc) => alloc.JobVersion, width: '90px' },
   { name: 'Details', by: allocDetails, width: 'content' },
-  { name: 'Created', by: (alloc) => alloc.CreateTime, cell: (alloc) => <Ago time={alloc.CreateTime} />, width: '110px' },
+  {
+    name: 'Created',
+    by: (alloc) => alloc.CreateTime,
+    cell: (alloc) => <Ago time={alloc.CreateTime} />,
+    width: '110px',
+  },
 ];
 
 export function AllocTable({ allocs, search = '', without = [], tall }) {

@@ -63,7 +63,8 @@ function Progress({ state }) {
 
 export function RestartButton({ job }) {
   const [state] = useState(() => ({ progress: signal(null) }));
-  const run = () => restartJob(job, state.controller.signal, state.progress.set).finally(() => state.progress.set(null));
+  const run = () =>
+    restartJob(job, state.controller.signal, state.progress.set).finally(() => state.progress.set(null));
   return (
     <Action
       need="alloc-lifecycle"
