@@ -13,6 +13,15 @@ namespace drover::server {
 namespace {
 
 constexpr size_t kSummaryBytesMax = 400;
+constexpr size_t kPageTextBytesMax = 120;
+
+// Returns the event at `index`, or the restart request that caused it, such as that of `check_restart`.
+const model::TaskEvent& root_cause(const model::TaskState& task, int index) {
+    if (task.events(index).type() == "Terminated")
+        for (int i = index - 1; i >= 0 && task.events(i).type() != "Started"; --i)
+            if (task.events(i).type() == "Restart Signaled") return task.events(i);
+    return task.events(index);
+}
 
 // Returns the event that explains a task's latest failure, or null. The restart policy's decision directly
 // follows that event.
@@ -20,7 +29,7 @@ const model::TaskEvent* failure_event(const model::TaskState& task) {
     for (int i = task.events_size() - 1; i >= 0; --i) {
         const auto& event = task.events(i);
         if (event.type() == "Not Restarting" || (event.start_delay() > 0 && !task.failed()))
-            return &task.events(std::max(0, i - 1));
+            return &root_cause(task, std::max(0, i - 1));
         if (event.fails_task()) return &event;
     }
     return nullptr;
@@ -28,6 +37,10 @@ const model::TaskEvent* failure_event(const model::TaskState& task) {
 
 std::string failure_text(const model::TaskEvent& event) {
     if (event.type() != "Terminated") return "failed: " + event.display_message();
+    // A driver that cannot get the exit status reports an error, and leaves the code at 0.
+    if (event.exit_code() == 0 && event.signal() == 0)
+        return event.message().empty() ? "exited with code 0, but is expected to keep running"
+                                       : "failed: " + event.message();
     const auto text = event.signal() != 0 ? fmt::format("was killed by signal {}", event.signal())
                                           : fmt::format("exited with code {}", event.exit_code());
     return event.message().empty() ? text : fmt::format("{} ({})", text, event.message());
@@ -78,18 +91,44 @@ Diagnosis diagnose_placement(const State& state, const model::Job& job) {
     if (!latest) return {Diagnosis::Cause::Placement, "Waiting for capacity", job.submit_time()};
     std::vector<std::string> groups;
     for (const auto& [group, metric] : latest->failed_tg_allocs())
-        groups.push_back(fmt::format("Cannot place group {:?}: {}", group, placement_obstacles(metric)));
+        groups.push_back(fmt::format("Cannot place group \"{}\": {}", group, placement_obstacles(metric)));
     std::ranges::sort(groups);
     return {Diagnosis::Cause::Placement, summary_line(join(groups, ". ")), latest->create_time()};
+}
+
+// Returns the beginning of an HTML page's text, without a heading that repeats the title.
+std::string page_text(std::string_view html) {
+    std::vector<std::string> parts;
+    for (const auto& element : split(html, '<')) {
+        const auto end = element.find('>');
+        const auto tag = to_lower(element.substr(0, end));
+        if (end == std::string::npos || tag.starts_with("style")) continue;
+        if (tag.starts_with("script") && !trim(element.substr(end + 1)).empty()) break;  // may contain "<"
+        const std::string part(trim(element.substr(end + 1)));
+        if (!part.empty() && (parts.empty() || parts.back() != part)) parts.push_back(part);
+    }
+    const auto text = join(parts, " ");
+    if (text.empty()) return "the response is an HTML page";
+    return text.size() > kPageTextBytesMax ? text.substr(0, text.rfind(' ', kPageTextBytesMax)) + " ..."
+                                           : text;
+}
+
+std::string failing_check_text(const std::string& service, const model::ServiceCheckState& check) {
+    const bool unnamed = check.name() == fmt::format("service: \"{}\" check", service);
+    const auto text = fmt::format("{} of service \"{}\" is failing",
+                                  unnamed ? "The check" : fmt::format("Check \"{}\"", check.name()), service);
+    const auto output = trim(check.output());
+    if (output.empty()) return text;
+    const bool html =
+        output.starts_with("<!") || (output.starts_with('<') && output.find("</") != std::string::npos);
+    return fmt::format("{}: {}", text, html ? page_text(output) : std::string(output));
 }
 
 Diagnosis diagnose_checks(const State& state, const model::Job& job) {
     for (const auto& service : failing_services(state, job))
         for (const auto& check : service->checks()) {
             if (check.status() != model::kServiceCritical) continue;
-            const auto text =
-                fmt::format("Check {:?} of service {:?} is failing{}{}", check.name(),
-                            service->service_name(), check.output().empty() ? "" : ": ", check.output());
+            const auto text = failing_check_text(service->service_name(), check);
             return {Diagnosis::Cause::Check, summary_line(text), 0, service->alloc_id(),
                     service->task_name()};
         }
@@ -131,15 +170,17 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
     });
     if (!found.description.empty()) return found;
     return {Diagnosis::Cause::Allocation,
-            fmt::format("{} of {} allocations are running or complete", health.running() + health.complete(),
-                        health.desired())};
+            fmt::format("{} of {} allocation{} running or complete", health.running() + health.complete(),
+                        health.desired(), health.desired() == 1 ? " is" : "s are")};
 }
 
 }  // namespace
 
 std::string summary_line(std::string_view text) {
     text = trim(text);
-    const auto line = valid_utf8(replace_all(text.substr(0, kSummaryBytesMax), "\n", " "));
+    auto line = valid_utf8(std::string(text.substr(0, kSummaryBytesMax)));
+    std::ranges::replace_if(
+        line, [](unsigned char c) { return c < ' '; }, ' ');
     return text.size() > kSummaryBytesMax ? line + "..." : line;
 }
 
@@ -163,7 +204,7 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
             continue;
         found.task = name;
         found.time = event->time();
-        found.description = fmt::format("Task {:?} {}", name, failure_text(*event));
+        found.description = fmt::format("Task \"{}\" {}", name, failure_text(*event));
         if (!task.failed()) found.description += fmt::format("; restart {} is pending", task.restarts());
     }
     found.description = summary_line(found.description);

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "proto/cluster/health.pb.h"
+#include "server-lite/state/job_diagnosis.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -54,6 +55,56 @@ TEST_F(JobHealthTest, ServiceWithFailedAllocationsIsDegraded) {
     ASSERT_TRUE(client_.report({allocs.begin() + 1, allocs.end()}, "failed"));
     EXPECT_EQ(health(), "degraded 1/4, 3 failed");
     EXPECT_FALSE(ask<JobListResponse>(server_->port(), "Job.List", ListRequest()).jobs(0).has_health());
+}
+
+TEST_F(JobHealthTest, FailingCheckIsDescribedInPlainText) {
+    const auto allocs = submit(service_job("web", 1));
+    ASSERT_TRUE(client_.report_healthy(allocs));
+    const auto described = [&](const std::string& name, const std::string& output) {
+        NodeUpdateServicesRequest request;
+        request.set_node_id(client_.node.id());
+        request.set_secret_id(client_.node.secret_id());
+        auto& service = *request.add_services();
+        service.set_id(fmt::format("_nomad-task-{}-group-g-web-http", allocs[0].id()));
+        service.set_service_name("web");
+        service.set_alloc_id(allocs[0].id());
+        service.set_status("critical");
+        auto& check = *service.add_checks();
+        check.set_name(name);
+        check.set_status("critical");
+        check.set_output(output);
+        EXPECT_TRUE(call_rpc<NodeUpdateServicesResponse>(server_->port(), "Node.UpdateServices", request));
+        return list().jobs(0).health().description();
+    };
+    EXPECT_EQ(described(R"(service: "web" check)", "1 < 2\r\n"),
+              R"(The check of service "web" is failing: 1 < 2)");
+    EXPECT_EQ(
+        described(R"(is "up")", "<!DOCTYPE html>\n<title>503</title><style>p {}</style><h1>503</h1><p>Busy"),
+        R"(Check "is "up"" of service "web" is failing: 503 Busy)");
+    EXPECT_EQ(described("a", "<html><script>f()</script>"),
+              R"(Check "a" of service "web" is failing: the response is an HTML page)");
+}
+
+TEST(JobDiagnosis, ExitCodeZeroIsNotGivenAsTheCause) {
+    // Each event is a type and a message.
+    const auto described = [](std::vector<std::pair<std::string, std::string>> events) {
+        model::Allocation alloc;
+        auto& task = (*alloc.mutable_task_states())["t"];
+        task.set_failed(true);
+        events.emplace_back("Not Restarting", "");
+        for (const auto& [type, message] : events) {
+            auto& event = *task.add_events();
+            event.set_type(type);
+            event.set_message(message);
+            event.set_display_message(message);
+        }
+        return diagnose_alloc(AllocRecord(packed_alloc(alloc), nullptr, false)).description;
+    };
+    EXPECT_EQ(described({{"Terminated", "plugin died"}}), R"(Task "t" failed: plugin died)");
+    EXPECT_EQ(described({{"Restart Signaled", "unhealthy"}, {"Terminated", ""}}),
+              R"(Task "t" failed: unhealthy)");
+    EXPECT_EQ(described({{"Restart Signaled", "by user"}, {"Started", ""}, {"Terminated", ""}}),
+              R"(Task "t" exited with code 0, but is expected to keep running)");
 }
 
 TEST_F(JobHealthTest, OnlyTheCurrentAllocationsCount) {
