@@ -84,6 +84,19 @@ export const devicesOf = (alloc) =>
     ),
   );
 
+// Lists an allocation's volume requests, each with its actual Source and the `mounts` of the tasks.
+export function volumesOf(alloc) {
+  const group = alloc.Job?.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
+  return entries(group?.Volumes).map(([Name, volume]) => ({
+    ...volume,
+    Name,
+    Source: volume.PerAlloc ? volume.Source + alloc.Name.slice(alloc.Name.lastIndexOf('[')) : volume.Source,
+    mounts: group.Tasks.flatMap((task) =>
+      (task.VolumeMounts ?? []).filter(({ Volume }) => Volume === Name).map((at) => `${task.Name}: ${at.Destination}`),
+    ),
+  }));
+}
+
 export const shareText = ({ share, memory }) => (memory ? megabytes(memory) : percent(share, 1));
 
 // Returns an allocation's peak need for one resource, which `of` reads from a task. As in the scheduler, prestart and
