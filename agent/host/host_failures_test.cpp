@@ -2,6 +2,7 @@
 // Plugins that are none (scripts that do everything but a proper handshake), wrong and refused
 // configurations.
 #include "agent/testing/host_fixture.h"
+#include "base/log.h"
 
 namespace drover::agent {
 namespace {
@@ -156,6 +157,21 @@ TEST_F(HostTest, ADeniedDriverIsNotUsed) {
     ASSERT_TRUE(reaches(PluginState::Failed));
     EXPECT_NE(only().reason.find("driver.denylist"), std::string::npos);
     EXPECT_TRUE(eventually([&] { return !host_->driver("mock_driver"); }));  // the state is shown a moment earlier
+}
+
+TEST_F(HostTest, ADeniedDriverCausesNoWarning) {
+    install_mock();
+    denylist_ = {"mock_driver"};
+    const auto logged = std::make_shared<std::atomic<int>>(0), warned = std::make_shared<std::atomic<int>>(0);
+    const int tap = log::add_tap(log::Level::Info, [logged, warned](std::string_view line) {
+        if (line.find("driver.denylist") == std::string_view::npos) return;
+        ++(line.find("[INFO]") == std::string_view::npos ? *warned : *logged);
+    });
+    start();
+    EXPECT_TRUE(reaches(PluginState::Failed));
+    log::remove_tap(tap);
+    EXPECT_EQ(logged->load(), 1);
+    EXPECT_EQ(warned->load(), 0);
 }
 
 TEST_F(HostTest, SubscribersHearOfHealth) {
