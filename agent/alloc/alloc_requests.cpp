@@ -81,10 +81,11 @@ Status AllocRunner::begun() const {
 void AllocRunner::signal(const std::string& task, const std::string& signal,
                          std::function<void(Status)> done) {
     if (Status now = begun(); !now) return done(std::move(now));
+    const std::string reason = "User requested the signal";
     if (!task.empty()) {
         const auto found = tasks_.find(task);
         if (found == tasks_.end()) return done(make_error(Code::NotFound, "Task not found"));
-        return found->second->signal(signal, std::move(done));
+        return found->second->signal(signal, reason, std::move(done));
     }
     struct All {
         std::mutex mutex;
@@ -94,7 +95,7 @@ void AllocRunner::signal(const std::string& task, const std::string& signal,
     auto all = std::make_shared<All>();
     all->open = tasks_.size();
     for (auto& [name, runner] : tasks_) {
-        runner->signal(signal, [all, done, name = name](const Status& status) {
+        runner->signal(signal, reason, [all, done, name = name](const Status& status) {
             std::unique_lock lock(all->mutex);
             if (!status)
                 all->failed += fmt::format("{}Failed to signal task: {}, err: {}", all->failed.empty() ? "" : "; ",

@@ -18,6 +18,7 @@ TEST_F(AllocRequestsTest, AnOperatorRestartsSignalsAndAsksForStatistics) {
     });
     EXPECT_TRUE(signalled.get_future().get());
     EXPECT_EQ(driver_->signals, std::vector<std::string>{"SIGHUP"});
+    EXPECT_TRUE(shows("Task being sent signal SIGHUP: User requested the signal", "Signaling"));
     std::promise<Result<AllocRunner::Samples>> sampled;
     boost::asio::post(runner->strand(), [&] {
         runner->stats("", [&](auto samples) { sampled.set_value(std::move(samples)); });

@@ -259,6 +259,7 @@ TEST_F(Templates, AVariableIsWaitedForAndFollowed) {
     cluster_.set_password("two");
     ASSERT_TRUE(driver_->wait_until([&] { return driver_->signals.size() == 1; }));
     EXPECT_EQ(text("secrets/db"), "two");
+    EXPECT_TRUE(shows("Task being sent signal SIGHUP: Template re-rendered", "Signaling"));
     cluster_.set_password(std::nullopt);  // the file stays as it was
     cluster_.set_password("three");
     ASSERT_TRUE(driver_->wait_until([&] { return driver_->signals.size() == 2; }));

@@ -80,7 +80,7 @@ class Control final : public TaskControl {
     void emit_event(model::TaskEvent) override {}
     void health_changed() override {}
     void restart(const std::string&, bool) override {}
-    void signal(const std::string&, std::function<void(Status)>) override {}
+    void signal(const std::string&, const std::string&, std::function<void(Status)>) override {}
     void fail(model::TaskEvent) override {}
     Result<std::unique_ptr<ports::ExecSession>> exec(const sdk::ExecRequest&) override {
         return make_error(Code::Unimplemented, "no tasks here");

@@ -394,14 +394,15 @@ Status TaskRunner::attached() const {
                       task_->driver());
 }
 
-void TaskRunner::signal(const std::string& signal, std::function<void(Status)> done) {
+void TaskRunner::signal(const std::string& signal, const std::string& reason,
+                        std::function<void(Status)> done) {
     if (machine_->record().phase() != client::RUNNING) {
         return done(make_error(Code::FailedPrecondition, "Task not running"));
     }
     // No event of what cannot be done: they would push the older ones out.
     if (Status there = attached(); !there) return done(std::move(there));
     signal_done_.push_back(std::move(done));
-    input(task_event::Signal{signal, ""});
+    input(task_event::Signal{signal, reason});
 }
 
 Result<std::unique_ptr<ports::ExecSession>> TaskRunner::exec(const sdk::ExecRequest& request) {

@@ -74,7 +74,8 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
 
     // `done` once the driver has answered; FailedPrecondition when it does not run, Unavailable while its plugin is
     // away.
-    void signal(const std::string& signal, std::function<void(Status)> done) override;
+    void signal(const std::string& signal, const std::string& reason,
+                std::function<void(Status)> done) override;
     // Signals all the task's processes, and stores `key` under kWarningStateKey once the driver has
     // responded. After a crash in between, the signal is sent again.
     void warn(const std::string& signal, const std::string& reason, const std::string& key);

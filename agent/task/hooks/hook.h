@@ -100,7 +100,9 @@ class TaskControl {
     virtual void health_changed() = 0;  // re-evaluates deployment health after a check result changed
     // Restarts the task if it is running. With `counts`, the restart policy treats this as a failure.
     virtual void restart(const std::string& reason, bool counts) = 0;
-    virtual void signal(const std::string& signal, std::function<void(Status)> done) = 0;
+    // Signals the task. Its event shows `reason`.
+    virtual void signal(const std::string& signal, const std::string& reason,
+                        std::function<void(Status)> done) = 0;
     virtual void fail(model::TaskEvent why) = 0;  // kills the task and marks it as failed
     virtual Result<std::unique_ptr<ports::ExecSession>> exec(const sdk::ExecRequest& request) = 0;
     // Read and write a hook's string in the task record, which survives agent restarts. The default is "".

@@ -29,7 +29,7 @@ void notify_task(TaskControl& control, const TaskStore& store, std::weak_ptr<Lif
                     events::hook_failed(unix_now(), change.signal_failure + ": " + sent.error().message()));
         });
     if (change.mode != "signal") return done(Status());
-    control.signal(change.signal, std::move(done));
+    control.signal(change.signal, change.reason, std::move(done));
 }
 
 }  // namespace drover::agent

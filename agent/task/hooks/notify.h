@@ -21,7 +21,7 @@ struct TaskChange {
     std::map<std::string, int64_t> pending;
     std::string mode;  // change_mode
     std::string signal;
-    std::string reason;          // for the restart event
+    std::string reason;          // for the event of the restart or signal
     std::string signal_failure;  // prefix of the event message if the signal fails
 };
 

@@ -355,7 +355,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         TaskChange change{.pending = {},
                           .mode = "signal",
                           .signal = action.signal,
-                          .reason = {},
+                          .reason = "Template re-rendered",
                           .signal_failure = "Template could not send signal " + action.signal};
         for (const auto& [which, time] : pending())
             if (blocks_[which].change_mode() == "signal" && blocks_[which].change_signal() == action.signal)
