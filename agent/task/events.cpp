@@ -95,6 +95,9 @@ model::TaskEvent terminated(int64_t now_ns, const client::ExitResult& exit) {
     std::string text = fmt::format("Exit Code: {}", exit.exit_code());
     if (exit.signal() != 0) text += fmt::format(", Signal: {}", exit.signal());
     if (!message.empty()) text += fmt::format(", Exit Message: \"{}\"", message);
+    // With only an error, the code is unknown. The fields still hold 0, because API clients expect a number.
+    if (!exit.error().empty() && exit.exit_code() == 0 && exit.signal() == 0)
+        text = fmt::format("{} (no exit code)", message);
     auto event = make(now_ns, "Terminated", text);
     event.set_exit_code(exit.exit_code());
     event.set_signal(exit.signal());

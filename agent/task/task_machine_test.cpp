@@ -63,6 +63,23 @@ TEST(TaskMachine, BatchIsDoneAfterSuccess) {
     EXPECT_NE(life.record().state().finished_at(), 0);
 }
 
+TEST(TaskMachine, AnExitWithOnlyAnErrorShowsTheErrorAndNoExitCode) {
+    for (const auto& [code, shown] : {std::pair{0, "queue is gone (no exit code)"},
+                                      std::pair{3, "Exit Code: 3, Exit Message: \"queue is gone\""}}) {
+        Life life(false);
+        life.run();
+        auto end = exited(code);
+        end.exit.set_error("queue is gone");
+        life.step(end);
+        const model::TaskEvent event = *life.record().state().events().rbegin();
+        EXPECT_EQ(event.display_message(), shown);
+        EXPECT_EQ(event.type(), "Terminated");
+        EXPECT_EQ(event.details().at("exit_code"), std::to_string(code));
+        EXPECT_EQ(event.details().at("exit_message"), "queue is gone");
+        EXPECT_EQ(life.step(Destroyed{}), "persist DELAY, timer 15s, report");
+    }
+}
+
 TEST(TaskMachine, KillStopsThenDestroysAndIsNotAFailure) {
     Life life;
     life.run();
