@@ -4,6 +4,7 @@
 #include "agent/task/events.h"
 #include "base/clock.h"
 #include "model/status.h"
+#include "plugin-sdk/process/annotations.h"
 
 namespace drover::agent {
 
@@ -67,7 +68,7 @@ void AllocRunner::restart_failed(const std::string& why) {
 }
 
 void AllocRunner::emit_event(const model::TaskEvent& event) {
-    for (const auto& [name, runner] : tasks_) note(name, event);
+    for (const auto& [name, runner] : tasks_) forward(name, task_event::Note{event});
     // The machine reports nothing while the hooks prepare the first start.
     if (machine_.phase() == AllocMachine::Phase::Setup && !has_run()) perform(alloc_action::Report{});
 }
@@ -150,19 +151,21 @@ void AllocRunner::stats(const std::string& task, std::function<void(Result<Sampl
 }
 
 void AllocRunner::driver_event(const sdk::TaskEvent& event) {
-    note(event.task_name, events::driver_message(unix_now(), event.message));
+    forward(event.task_name, task_event::Note{events::driver_message(unix_now(), event.message)});
+    if (const auto why = event.annotations.find(sdk::kUnreachableAnnotation); why != event.annotations.end())
+        forward(event.task_name, task_event::Reachability{event.task_id, why->second});
 }
 
 void AllocRunner::log_disk_full(const std::string& task, const std::string& message) {
-    note(task, events::disk_exceeded(unix_now(), message));
+    forward(task, task_event::Note{events::disk_exceeded(unix_now(), message)});
 }
 
-void AllocRunner::note(const std::string& task, model::TaskEvent event) {
+void AllocRunner::forward(const std::string& task, const TaskInput& event) {
     const auto found = tasks_.find(task);
     using Phase = AllocMachine::Phase;
     if (found == tasks_.end() || machine_.phase() < Phase::Setup || machine_.phase() >= Phase::Removing)
         return;
-    found->second->input(task_event::Note{std::move(event)});
+    found->second->input(event);
 }
 
 }  // namespace drover::agent

@@ -153,7 +153,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     std::vector<TaskView> views() const;
     std::unique_ptr<model::Allocation> new_update(const ClientStatus& status) const;
     Status begun() const;  // Unavailable while its tasks cannot be asked yet
-    void note(const std::string& task, model::TaskEvent event);
+    void forward(const std::string& task, const TaskInput& event);
     // A callback that runs on the strand, unless this runner is gone or detached by then.
     template <class F>
     auto on_strand(F&& f) {

@@ -95,6 +95,20 @@ TEST_F(OutageTest, AStoppedTaskIsDestroyedAfterTheOutageEvenByTheNextAgent) {
     EXPECT_EQ(problems(), "");
 }
 
+TEST_F(OutageTest, AnAnnotatedEventReportsAnUnreachableTaskAndAnotherWithdrawsIt) {
+    run();
+    sdk::TaskEvent event;
+    change_driver([&] { event.task_id = driver_->tasks.begin()->first; });
+    event.alloc_id = alloc_.id();
+    event.task_name = "server";
+    event.annotations = {{"drover.unreachable", "away"}};
+    agent_->registry->driver_event(event);
+    EXPECT_TRUE(reports("TASK_UNREACHABLE: away"));
+    event.annotations = {{"drover.unreachable", ""}};
+    agent_->registry->driver_event(event);
+    EXPECT_TRUE(reports(""));
+}
+
 TEST_F(OutageTest, AForcedStopEndsTheAllocationAndTheRemovalOutlivesIt) {
     run();
     begin_outage();

@@ -268,6 +268,7 @@ void TaskMachine::on(const task_event::RecoverRefused& refused) {
 }
 
 void TaskMachine::on(const task_event::DriverLost&) {
+    driver_problem_.reset();
     if (!holds_instance() || record_.phase() == client::EXITED) return;
     if (link_ == Link::AwaitingDriver || link_ == Link::Refused) return;
     link_ = Link::AwaitingDriver;
@@ -301,6 +302,7 @@ void TaskMachine::wait_out_delay() {
 void TaskMachine::on(const task_event::Exited& exited) {
     if (record_.phase() != client::RUNNING && record_.phase() != client::STOPPING) return;
     link_ = Link::None;
+    driver_problem_.reset();
     *record_.mutable_exit() = exited.exit;
     show(events::terminated(tick_.now_ns, exited.exit));
     end_instance();

@@ -141,6 +141,10 @@ struct ServerContact {};  // first answer of a server since the agent started
 struct Note {
     model::TaskEvent event;
 };  // only shown
+struct Reachability {  // as the driver reports it for a task that it holds
+    std::string task_id;
+    std::string error;  // empty if the task is reachable
+};
 struct Remember {  // what a hook wants to find again
     std::string hook;
     std::string what;
@@ -159,7 +163,7 @@ using TaskInput =
                  task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal,
                  task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort,
                  task_event::NodeShutdown, task_event::Interrupt, task_event::Unreachable, task_event::Listed,
-                 task_event::DestroyFailed, task_event::AllowAbandon>;
+                 task_event::DestroyFailed, task_event::AllowAbandon, task_event::Reachability>;
 
 // ---- actions, to be performed in order
 
@@ -252,7 +256,7 @@ class TaskMachine {
     bool recovering() const {
         return link_ == Link::Recovering || link_ == Link::AwaitingDriver || link_ == Link::Unreachable;
     }
-    const std::optional<Problem>& problem() const { return problem_; }
+    const std::optional<Problem>& problem() const { return problem_ ? problem_ : driver_problem_; }
     bool shutting_down() const { return shutting_down_; }
     // Returns true if an instance may be running, and nothing has stopped it for good or for the shutdown.
     bool interruptible() const;
@@ -285,6 +289,7 @@ class TaskMachine {
     void on(const task_event::Signal&);
     void on(const task_event::ServerContact&);
     void on(const task_event::Note&);
+    void on(const task_event::Reachability&);
     void on(const task_event::Remember&);
     void on(const task_event::Abort&);
     void on(const task_event::NodeShutdown&);
@@ -332,6 +337,7 @@ class TaskMachine {
     int stop_attempts_ = 0;
     int64_t stop_began_ns_ = 0, stop_waited_ns_ = 0;  // 0 before the first attempt; the sum of the backoffs
     std::optional<Problem> problem_;
+    std::optional<Problem> driver_problem_;  // from Reachability; it is only reported
     int retries_ = 0;  // of the failing call
     int64_t failing_since_ns_ = 0;
     bool destroy_due_ = false;  // DestroyTask has failed, and has not been sent again

@@ -25,6 +25,8 @@ constexpr int64_t kRecoverBeforeCancelNs = 5 * kSecond;
 
 void TaskMachine::enter(client::TaskPhase phase) {
     if (phase != record_.phase()) clear_problem();
+    if (phase != client::RUNNING && phase != client::STOPPING && phase != client::EXITED)
+        driver_problem_.reset();
     record_.set_phase(phase);
 }
 
@@ -69,6 +71,15 @@ void TaskMachine::on(const task_event::Unreachable& unreachable) {
     }
     report_problem(summary, unreachable.error);
     actions_.emplace_back(task_action::ArmTimer{backoff_delay(kRetryFirstNs, kRetryMaxNs, retries_)});
+}
+
+void TaskMachine::on(const task_event::Reachability& report) {
+    if (report.task_id != record_.task_id()) return;
+    if (report.error.empty()) return driver_problem_.reset();
+    // A late report must not outlive the task or the plugin that would withdraw it.
+    if (!holds_instance() || record_.phase() == client::EXITED || link_ == Link::AwaitingDriver) return;
+    driver_problem_ = Problem{spec_.redact ? spec_.redact(report.error) : report.error,
+                              driver_problem_ ? driver_problem_->since_ns : tick_.now_ns};
 }
 
 // ---- stopping

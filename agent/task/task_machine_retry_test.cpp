@@ -44,6 +44,35 @@ TEST(TaskRetry, AFailedStopIsShownAndForcedAtTheKillTimeout) {
     EXPECT_EQ(life.last(), "failed to stop task: busy");
 }
 
+TEST(TaskRetry, ADriversReportOfAnUnreachableTaskEndsWithItsCause) {
+    for (const TaskInput& end : std::vector<TaskInput>{exited(0), DriverLost{}}) {
+        Life life;
+        life.run();
+        const std::string id = life.record().task_id();
+        life.step(Reachability{"a1/web/earlier", "away"});
+        EXPECT_FALSE(life.machine->problem());
+        EXPECT_EQ(life.step(Reachability{id, "away"}), "");
+        EXPECT_TRUE(life.machine->problem());
+        life.step(end);
+        EXPECT_FALSE(life.machine->problem());
+        life.step(Reachability{id, "late"});
+        EXPECT_FALSE(life.machine->problem());
+    }
+}
+
+TEST(TaskRetry, AnUnreachableTaskIsReportedFromItsRecoveryUntilItIsDestroyed) {
+    Life life;
+    life.run();
+    life.restart();
+    life.step(Reachability{life.record().task_id(), "away"});
+    life.step(Recovered{});
+    life.step(Kill{});
+    EXPECT_EQ(fail_repeatedly(life, StopFailed{"away"}), "persist EXITED, report, destroy");
+    EXPECT_TRUE(life.machine->problem());
+    life.step(Destroyed{});
+    EXPECT_FALSE(life.machine->problem());
+}
+
 TEST(TaskRetry, AShortOutageDoesNotCostTheGracefulStop) {
     Life life;
     life.run();

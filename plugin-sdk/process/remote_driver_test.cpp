@@ -223,6 +223,18 @@ TEST_F(RemoteDriverTest, AnUnreachableTaskRunsOnAndHasEvents) {
     EXPECT_TRUE(driver_->destroy_task(id_, Force::No));
 }
 
+TEST_F(RemoteDriverTest, AnUnreachableTaskIsAnnotatedAgainForARestartedAgent) {
+    const auto started = driver_->start_task(task());
+    ASSERT_TRUE(started);
+    queue_.fail("look", Code::Unavailable);
+    const std::string away = "drover.unreachable=the queue failed";
+    EXPECT_TRUE(eventually([&] { return annotations(); }, Strings{away}));
+    EXPECT_TRUE(driver_->recover_task(started->handle));
+    queue_.repair();
+    const Strings expected{away, away, "drover.unreachable="};
+    EXPECT_TRUE(eventually([&] { return annotations(); }, expected));
+}
+
 TEST_F(RemoteDriverTest, ListsOnlyItsOwnTasksInASharedDirectory) {
     ASSERT_TRUE(driver_->start_task(task()));
     restart();

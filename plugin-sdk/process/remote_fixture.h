@@ -152,6 +152,7 @@ class Fixture : public ::testing::Test {
             {.task_state_dir = agent_dir, .cgroup_parent = "", .emit_event = [this](TaskEvent event) {
                  const std::lock_guard lock(mutex_);
                  events_.push_back(event.task_id + ": " + event.message);
+                 for (const auto& [key, value] : event.annotations) annotations_.push_back(key + "=" + value);
              }});
         return driver;
     }
@@ -170,6 +171,10 @@ class Fixture : public ::testing::Test {
         const std::lock_guard lock(mutex_);
         return events_;
     }
+    Strings annotations() {
+        const std::lock_guard lock(mutex_);
+        return annotations_;
+    }
     // Waits for the task to exit. The result has an error if it does not.
     ExitResult exit_of(const std::string& id = "alloc/t/1") {
         const auto exit = std::make_shared<std::promise<ExitResult>>();
@@ -183,7 +188,7 @@ class Fixture : public ::testing::Test {
     std::string dir_;
     Queue queue_;
     std::mutex mutex_;
-    Strings events_;
+    Strings events_, annotations_;
     std::unique_ptr<DriverType> driver_;
 };
 

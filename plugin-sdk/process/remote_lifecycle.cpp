@@ -216,7 +216,12 @@ Status RemoteDriver::Table::remove_failed_starts(const TaskConfig& config) {
 
 Status RemoteDriver::Table::recover(const TaskConfig& config) {
     resume_removals(config.node_id);
-    if (attached(config.id)) return {};
+    if (const auto held = attached(config.id)) {
+        const Task& task = **held;
+        const std::lock_guard lock(task.mutex);
+        if (!task.unreachable.empty()) task.emit_reachability();  // a restarted agent has forgotten it
+        return {};
+    }
     // This waits for a start that the previous agent began.
     DROVER_TRY(const TaskLock lock, lock_task(config.id, Purpose::Other, Wait::Yes));
     if (attached(config.id)) return {};

@@ -20,10 +20,11 @@ constexpr int64_t kLookBeforeStopNs = 250 * kMillisecond;
 void report_unreachable(detail::RemoteTaskState& task, const std::string& why) {
     {
         const std::lock_guard lock(task.mutex);
-        if (std::exchange(task.unreachable, true)) return;
+        if (!task.unreachable.empty()) return;
+        task.unreachable = why.empty() ? "the status request failed" : why;
+        task.emit_reachability();
     }
     log::warn("remote", "cannot poll a task", {{"task", task.id()}, {"error", why}});
-    task.emit("Task is unreachable, and may still be running: " + why);
 }
 
 // Counts a finished poll, and emits an event if the task has become unreachable or reachable.
@@ -31,10 +32,9 @@ void count_look(detail::RemoteTaskState& task, const Status& answered) {
     std::unique_lock lock(task.mutex);
     task.failed_looks = answered ? 0 : task.failed_looks + 1;
     const bool lost = task.failed_looks >= kFailedLooksForEvent;
-    const bool back = answered && std::exchange(task.unreachable, false);
+    if (answered && !std::exchange(task.unreachable, {}).empty()) task.emit_reachability();
     lock.unlock();
     if (lost) report_unreachable(task, answered.error().message());
-    if (back) task.emit("Task is reachable again");
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "drover/config.h"
 #include "drover/process_task.h"
+#include "plugin-sdk/process/annotations.h"
 
 namespace drover::sdk {
 namespace detail {
@@ -94,11 +95,18 @@ bool RemoteTaskState::ended() const {
     return record_.ended();
 }
 
-void RemoteTaskState::emit(std::string message) const {
+void RemoteTaskState::emit(std::string message, StringMap annotations) const {
     TaskEvent event;
     event.task_id = id_;
     event.message = std::move(message);
+    event.annotations = std::move(annotations);
     if (emit_event_) emit_event_(std::move(event));
+}
+
+void RemoteTaskState::emit_reachability() const {
+    emit(unreachable.empty() ? "Task is reachable again"
+                             : "Task is unreachable, and may still be running: " + unreachable,
+         {{kUnreachableAnnotation, unreachable}});
 }
 
 Status RemoteTaskState::update(const std::function<void(RemoteRecord&)>& change, OnError on_error) {

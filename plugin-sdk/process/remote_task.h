@@ -50,7 +50,9 @@ class RemoteTaskState {
     const std::string& id() const { return id_; }
     RemoteRecord record() const;
     bool ended() const;
-    void emit(std::string message) const;
+    void emit(std::string message, StringMap annotations = {}) const;
+    // Emits an event for the current value of `unreachable`. Hold `mutex`, which keeps these events in order.
+    void emit_reachability() const;
 
     // Changes the record on disk and then in memory. If the write fails, `on_error` decides about the latter.
     enum class OnError { Discard, Apply };
@@ -76,7 +78,7 @@ class RemoteTaskState {
     bool polling = false;               // a poll is queued or running
     std::optional<int64_t> fast_polls;  // counts the polls since the task was signalled
     int64_t finished_looks = 0, failed_looks = 0, failed_kills = 0;
-    bool unreachable = false;  // an event has reported the task as unreachable
+    std::string unreachable;  // the reason, if an event has reported the task as unreachable
     std::atomic<bool> signal_error_reported = false;  // hosts repeat a failed stop
     bool must_die = false;     // its kill timeout has passed, so SIGKILL is repeated until it arrives
     bool killing = false;      // a SIGKILL is being sent or has arrived
