@@ -4,6 +4,7 @@
 #include "agent/task/events.h"
 #include "base/clock.h"
 #include "model/status.h"
+#include "plugin-sdk/process/annotations.h"
 
 namespace drover::agent {
 
@@ -67,7 +68,7 @@ void AllocRunner::restart_failed(const std::string& why) {
 }
 
 void AllocRunner::emit_event(const model::TaskEvent& event) {
-    for (const auto& [name, runner] : tasks_) note(name, event);
+    for (const auto& [name, runner] : tasks_) forward(name, task_event::Note{event});
     // The machine reports nothing while the hooks prepare the first start.
     if (machine_.phase() == AllocMachine::Phase::Setup && !has_run()) perform(alloc_action::Report{});
 }
@@ -81,10 +82,11 @@ Status AllocRunner::begun() const {
 void AllocRunner::signal(const std::string& task, const std::string& signal,
                          std::function<void(Status)> done) {
     if (Status now = begun(); !now) return done(std::move(now));
+    const std::string reason = "User requested the signal";
     if (!task.empty()) {
         const auto found = tasks_.find(task);
         if (found == tasks_.end()) return done(make_error(Code::NotFound, "Task not found"));
-        return found->second->signal(signal, std::move(done));
+        return found->second->signal(signal, reason, std::move(done));
     }
     struct All {
         std::mutex mutex;
@@ -94,7 +96,7 @@ void AllocRunner::signal(const std::string& task, const std::string& signal,
     auto all = std::make_shared<All>();
     all->open = tasks_.size();
     for (auto& [name, runner] : tasks_) {
-        runner->signal(signal, [all, done, name = name](const Status& status) {
+        runner->signal(signal, reason, [all, done, name = name](const Status& status) {
             std::unique_lock lock(all->mutex);
             if (!status)
                 all->failed += fmt::format("{}Failed to signal task: {}, err: {}", all->failed.empty() ? "" : "; ",
@@ -149,19 +151,21 @@ void AllocRunner::stats(const std::string& task, std::function<void(Result<Sampl
 }
 
 void AllocRunner::driver_event(const sdk::TaskEvent& event) {
-    note(event.task_name, events::driver_message(unix_now(), event.message));
+    forward(event.task_name, task_event::Note{events::driver_message(unix_now(), event.message)});
+    if (const auto why = event.annotations.find(sdk::kUnreachableAnnotation); why != event.annotations.end())
+        forward(event.task_name, task_event::Reachability{event.task_id, why->second});
 }
 
 void AllocRunner::log_disk_full(const std::string& task, const std::string& message) {
-    note(task, events::disk_exceeded(unix_now(), message));
+    forward(task, task_event::Note{events::disk_exceeded(unix_now(), message)});
 }
 
-void AllocRunner::note(const std::string& task, model::TaskEvent event) {
+void AllocRunner::forward(const std::string& task, const TaskInput& event) {
     const auto found = tasks_.find(task);
     using Phase = AllocMachine::Phase;
     if (found == tasks_.end() || machine_.phase() < Phase::Setup || machine_.phase() >= Phase::Removing)
         return;
-    found->second->input(task_event::Note{std::move(event)});
+    found->second->input(event);
 }
 
 }  // namespace drover::agent
