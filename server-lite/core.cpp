@@ -52,7 +52,7 @@ Core::~Core() {
 
 Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) {
     if (!opened) {
-        DROVER_TRY(opened, open_log(options, runtime, fsm));
+        DROVER_TRY(opened, open_log(options, runtime, timed_fsm));
     }
     const auto& dir = options.data_dir;
     DROVER_TRY(keyring,
@@ -81,7 +81,7 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) 
 
 RpcRouter& Core::start_rpc(RpcRouter::RegionLookup region_lookup) {
     router_ = std::make_unique<RpcRouter>(
-        replica, resolver_, reads, std::move(region_lookup), [this](Endpoints& endpoints) {
+        replica, resolver_, metrics, reads, std::move(region_lookup), [this](Endpoints& endpoints) {
             register_endpoints(endpoints, {*keyring, key_exchange.get(), membership, *providers_, metrics,
                                            workers, leader_ref()});
         });

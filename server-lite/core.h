@@ -13,6 +13,7 @@
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/runtime/suspend_detector.h"
 #include "server-lite/telemetry/server_metrics.h"
+#include "server-lite/timed_state_machine.h"
 #include "server-lite/workers/worker_pool.h"
 
 namespace drover::server {
@@ -50,6 +51,7 @@ class Core final : private raft::Leadership {
     Fsm fsm{store, [this](size_t count, const auto& part) { run_in_parallel(pool, count, part); }};
     SuspendDetector awake{runtime};
     ServerMetrics metrics{runtime};
+    TimedStateMachine timed_fsm{fsm, runtime, metrics};
 
  private:
     const std::unique_ptr<TimerQueue> timers_;

@@ -78,7 +78,7 @@ Result<std::unique_ptr<Server>> Server::start(ServerOptions options) {
     auto& impl = *server->impl_;
     auto& core = impl.core;
     const auto& config = *core.options.config;
-    DROVER_TRY(auto log, open_log(core.options, core.runtime, core.fsm, &impl.network));
+    DROVER_TRY(auto log, open_log(core.options, core.runtime, core.timed_fsm, &impl.network));
     DROVER_CHECK(check_machine(*core.store.snapshot(), core.options.tls->machine_name(), false));
     // The log tells others where this server is; whoever calls before it has started waits.
     std::unique_ptr<TcpListener> port;
@@ -94,9 +94,9 @@ Result<std::unique_ptr<Server>> Server::start(ServerOptions options) {
         &core.start_rpc([&core](const std::string& region) { return core.membership.servers_in(region); });
     if (port) {
         warn_of_open_port(core, port->is_remotely_reachable());
-        DROVER_TRY(impl.listener,
-                   GrpcListener::start(std::move(port), *impl.router, core.options.tls,
-                                       &impl.network.service(), core.runtime, limits_of(config)));
+        DROVER_TRY(impl.listener, GrpcListener::start(std::move(port), *impl.router, core.options.tls,
+                                                      &impl.network.service(), core.runtime, core.metrics,
+                                                      limits_of(config)));
         DROVER_CHECK(core.membership.start_gossip());
         impl.peers->start();
         impl.removals.start(*impl.listener);

@@ -19,6 +19,7 @@
 #include "server-lite/rpc/open_connections.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/tcp_listener.h"
+#include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
 namespace {
@@ -207,7 +208,7 @@ Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpLis
                                                           RpcRouter& router,
                                                           std::shared_ptr<const ports::ClusterTls> tls,
                                                           grpc::Service* more, Runtime& runtime,
-                                                          CallerLimits limits) {
+                                                          ServerMetrics& metrics, CallerLimits limits) {
     ports::log_grpc();
     auto impl = std::make_unique<Impl>(router, std::move(tls),
                                        ConnectionLimiter(runtime, port->port(), limits.connections));
@@ -235,7 +236,8 @@ Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpLis
     if (more) builder.RegisterService(more);
     impl->server = builder.BuildAndStart();
     if (!impl->server) return make_error(Code::Internal, "the RPC server cannot be started");
-    impl->listener->start([to = impl.get()](int socket, UniqueFd connection, char first) {
+    impl->listener->start([to = impl.get(), &metrics](int socket, UniqueFd connection, char first) {
+        metrics.add(ServerMetrics::Count::RpcConnections);
         to->take(socket, std::move(connection), first);
     });
     return std::unique_ptr<GrpcListener>(new GrpcListener(std::move(impl)));

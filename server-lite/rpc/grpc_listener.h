@@ -19,6 +19,7 @@ namespace drover::server {
 
 class RpcRouter;
 class Runtime;
+class ServerMetrics;
 class TcpListener;
 
 // As the agent's `limits` have them; 0: none.
@@ -33,7 +34,7 @@ class GrpcListener {
     static Result<std::unique_ptr<GrpcListener>> start(std::unique_ptr<TcpListener> port, RpcRouter& router,
                                                        std::shared_ptr<const ports::ClusterTls> tls,
                                                        grpc::Service* more, Runtime& runtime,
-                                                       CallerLimits limits);
+                                                       ServerMetrics& metrics, CallerLimits limits);
     ~GrpcListener();       // ends all calls
     void close_refused();  // call periodically; see OpenConnections
 

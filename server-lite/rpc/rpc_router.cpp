@@ -10,6 +10,7 @@
 #include "server-lite/auth/authoritative_region.h"
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/hold.h"
+#include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
 namespace {
@@ -63,13 +64,16 @@ Error shutting_down() {
 
 // A call in progress. It has one owner at a time: an endpoint, a forwarded RPC or the retry queue.
 struct RpcRouter::PendingCall {
-    PendingCall(const google::protobuf::MethodDescriptor& m, std::shared_ptr<const Message> r, int h, Done d)
+    PendingCall(const google::protobuf::MethodDescriptor& m, std::shared_ptr<const Message> r, int h, Done d,
+                ServerMetrics& server_metrics)
         : method(m),
           policy(m.options().GetExtension(cluster::policy)),
           request(std::move(r)),
           hops(h),
-          done(std::move(d)) {
+          callback(std::move(d)),
+          metrics(server_metrics) {
         const auto* query = options_of<cluster::QueryOptions>(*request, "query");
+        is_query = query != nullptr;
         blocks = query && query->min_index() > 0;
         any_server = policy.answers() == cluster::ANY ||
                      (policy.answers() == cluster::STALE_TOO && query && query->allow_stale());
@@ -79,10 +83,14 @@ struct RpcRouter::PendingCall {
     const cluster::Policy& policy;
     std::shared_ptr<const Message> request;
     const int hops;
-    const Done done;
+    const Done callback;
+    ServerMetrics& metrics;
+    const std::optional<ServerMetrics::Timer> timer = ServerMetrics::rpc_timer(method.full_name());
+    int64_t received_at = 0;  // set only if there is a timer
 
     std::string request_id;   // set for writes
     std::string region;       // the target region; empty if local
+    bool is_query = false;
     bool blocks = false;      // true for a blocking query
     bool any_server = false;  // true if a follower may serve this call
     std::string sent_to;      // address of the last server that it was forwarded to
@@ -96,6 +104,12 @@ struct RpcRouter::PendingCall {
     bool cancelled = false;
     std::shared_ptr<ports::CancelToken> attempt;
 
+    // Records the outcome and responds. A call that its caller abandoned is not an error.
+    void done(Result<std::unique_ptr<Message>> result) {
+        if (!result && !is_cancelled()) metrics.add(ServerMetrics::Count::RpcErrors);
+        if (timer) metrics.since(*timer, received_at);
+        callback(std::move(result));
+    }
     bool is_cancelled() {
         std::lock_guard lock(mutex);
         return cancelled;
@@ -124,10 +138,11 @@ struct RpcRouter::PendingCall {
     }
 };
 
-RpcRouter::RpcRouter(Replica& replica, TokenResolver& resolver, WorkPool& read_pool,
+RpcRouter::RpcRouter(Replica& replica, TokenResolver& resolver, ServerMetrics& metrics, WorkPool& read_pool,
                      RegionLookup region_lookup, const std::function<void(Endpoints&)>& register_endpoints)
     : replica_(replica),
       resolver_(resolver),
+      metrics_(metrics),
       endpoints_(std::make_unique<Endpoints>(replica, resolver, read_pool, *this)),
       region_lookup_(std::move(region_lookup)),
       choice_(replica.runtime.random()) {
@@ -145,7 +160,9 @@ void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shar
     const bool write = policy.answers() == cluster::LEADER && !is_client_rpc(policy);
     if (write)
         request = ports::with_request_id(std::move(request), [&] { return replica_.runtime.new_uuid(); });
-    auto rpc = std::make_shared<PendingCall>(method, std::move(request), hops, std::move(done));
+    auto rpc = std::make_shared<PendingCall>(method, std::move(request), hops, std::move(done), metrics_);
+    metrics_.add(ServerMetrics::Count::RpcRequests);
+    if (rpc->timer) rpc->received_at = replica_.runtime.mono_now();
     auto region = region_of(*rpc->request);
     // Requests for objects that all regions share go to the authoritative region. If none is configured, a
     // new request goes to the region that it names, and an already forwarded request is served in this
@@ -230,6 +247,7 @@ void RpcRouter::serve(const CallPtr& rpc) {
     if (replay_response(rpc)) return;
     if (auto allowed = check_hold(*replica_.store.snapshot(), rpc->method, *rpc->request); !allowed)
         return rpc->done(std::move(allowed).error());
+    if (rpc->is_query) metrics_.add(ServerMetrics::Count::RpcQueries);
     const auto attempt = rpc->new_attempt();
     const uint64_t id = rpc->blocks ? add_blocked(rpc, attempt) : 0;
     endpoints_->call(

@@ -28,6 +28,7 @@ namespace drover::server {
 
 class Replica;
 class Endpoints;
+class ServerMetrics;
 
 class RpcRouter final : public ports::ClusterPort {
  public:
@@ -36,8 +37,8 @@ class RpcRouter final : public ports::ClusterPort {
 
     static constexpr int kHopsMax = 2;  // one hop to another region, and one to its leader
 
-    RpcRouter(Replica& replica, TokenResolver& resolver, WorkPool& read_pool, RegionLookup region_lookup,
-              const std::function<void(Endpoints&)>& register_endpoints);
+    RpcRouter(Replica& replica, TokenResolver& resolver, ServerMetrics& metrics, WorkPool& read_pool,
+              RegionLookup region_lookup, const std::function<void(Endpoints&)>& register_endpoints);
     ~RpcRouter() override;
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel) override {
@@ -76,6 +77,7 @@ class RpcRouter final : public ports::ClusterPort {
 
     const Replica& replica_;
     TokenResolver& resolver_;
+    ServerMetrics& metrics_;
     const std::unique_ptr<Endpoints> endpoints_;
     std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> authorizers_;
     const RegionLookup region_lookup_;

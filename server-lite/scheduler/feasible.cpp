@@ -374,16 +374,17 @@ namespace {
 // What is wrong with a driver on a node; empty when nothing is.
 std::string driver_trouble(const model::Node& node, const std::string& driver) {
     const auto info = node.drivers().find(driver);
-    if (info == node.drivers().end()) return "not there";
-    if (info->second.detected() && info->second.healthy()) return "";
-    if (!info->second.health_description().empty()) return info->second.health_description();
-    return info->second.detected() ? "not healthy" : "not there";
+    if (info == node.drivers().end()) return "not found";
+    const auto& description = info->second.health_description();
+    if (!info->second.detected()) return description.empty() ? "not found" : description;
+    if (info->second.healthy()) return "";
+    return description.empty() ? "unhealthy" : "unhealthy: " + description;
 }
 
 std::string volume_trouble(const model::Node& node, const model::VolumeRequest& volume) {
     const auto have = node.host_volumes().find(volume.source());
-    if (have == node.host_volumes().end()) return "not there";
-    return have->second.read_only() && !volume.read_only() ? "only for reading" : "";
+    if (have == node.host_volumes().end()) return "not found";
+    return have->second.read_only() && !volume.read_only() ? "read-only" : "";
 }
 
 }  // namespace

@@ -20,11 +20,11 @@ using Names = std::set<std::string>;
 
 std::string there_are(const Names& known) {
     constexpr size_t kShown = 10;
-    if (known.empty()) return "there are none";
+    if (known.empty()) return "available: none";
     std::vector<std::string> shown(known.begin(), known.end());
-    if (shown.size() <= kShown) return "there are " + join(shown, ", ");
+    if (shown.size() <= kShown) return "available: " + join(shown, ", ");
     shown.resize(kShown);
-    return fmt::format("there are {} and {} more", join(shown, ", "), known.size() - kShown);
+    return fmt::format("available: {} and {} more", join(shown, ", "), known.size() - kShown);
 }
 
 // Searches one map field of every node, such as its drivers, for the keys in `wanted`. Removes the keys found
@@ -48,7 +48,7 @@ void note_datacenters(const State& state, const Job& job, std::vector<std::strin
         return !any;
     });
     if (!any)
-        notes.push_back(fmt::format("no node is in a datacenter of the job ({}); {}",
+        notes.push_back(fmt::format("no node is in the job's datacenters ({}); {}",
                                     join({job.datacenters().begin(), job.datacenters().end()}, ", "),
                                     there_are(known)));
 }
@@ -64,6 +64,36 @@ void note_drivers(const State& state, const Job& job, std::vector<std::string>& 
             if (missing.contains(task.driver()))
                 notes.push_back(fmt::format("group \"{}\": task \"{}\": no node has the driver \"{}\"; {}",
                                             group.name(), task.name(), task.driver(), there_are(known)));
+}
+
+// Returns a node on which the driver is unhealthy, or null if there is none or the driver works on some node.
+NodePtr unhealthy_everywhere(const State& state, const std::string& driver) {
+    NodePtr example;
+    bool works = false;
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        const auto info = node->drivers().find(driver);
+        if (info == node->drivers().end() || !info->second.detected() ||
+            node->status() == model::kNodeStatusDown)
+            return true;
+        works = info->second.healthy();
+        if (!example) example = node;
+        return !works;
+    });
+    return works ? nullptr : example;
+}
+
+void note_unhealthy_drivers(const State& state, const Job& job, std::vector<std::string>& notes) {
+    Names drivers;
+    for (const auto& group : job.task_groups())
+        for (const auto& task : group.tasks()) drivers.insert(task.driver());
+    for (const auto& driver : drivers) {
+        const auto node = unhealthy_everywhere(state, driver);
+        if (!node) continue;
+        const auto& description = node->drivers().at(driver).health_description();
+        notes.push_back(fmt::format("driver {:?} is unhealthy on every node that has it (node {:?}: {})",
+                                    driver, node->name(),
+                                    description.empty() ? "no reason reported" : description));
+    }
 }
 
 void note_volumes(const State& state, const Job& job, std::vector<std::string>& notes) {
@@ -117,13 +147,13 @@ std::string device_problem(const State& state, const model::RequestedDevice& req
     if (!named) return fmt::format("no node has the device \"{}\"; {}", request.name(), there_are(known));
     if (most == 0 && !incomparable.empty()) return incomparable;
     if (most == 0 && option.memory_mb > 0)
-        return fmt::format("no device \"{}\" that its constraints allow has {}; {}", request.name(),
+        return fmt::format("no device \"{}\" that meets the constraints has {} of memory; {}", request.name(),
                            request.memory(), there_are(known));
     if (most == 0)
-        return fmt::format("no device \"{}\" is as its constraints want it; {}", request.name(),
-                           there_are(known));
-    return fmt::format("{} of \"{}\" are asked for, which must be of one model; a node has at most {}, of {}",
-                       device_count(request), request.name(), most, most_name);
+        return fmt::format("no device \"{}\" meets the constraints; {}", request.name(), there_are(known));
+    return fmt::format(
+        "requests {} of device \"{}\", which must be of one model, but a node has at most {} ({})",
+        device_count(request), request.name(), most, most_name);
 }
 
 void note_devices(const State& state, const Job& job, std::vector<std::string>& notes) {
@@ -146,9 +176,8 @@ void note_resources(const State& state, const Job& job, std::vector<std::string>
             const int64_t max = resources.memory_max_mb();
             if (max != 0 && max != resources.memory_mb() && !oversubscribes_memory(state, job))
                 notes.push_back(
-                    fmt::format("group \"{}\": task \"{}\": memory_max has no effect, the limit is memory "
-                                "({} MB): the scheduler's "
-                                "configuration has memory oversubscription switched off",
+                    fmt::format("group \"{}\": task \"{}\": memory_max has no effect, so the limit is memory "
+                                "({} MB): memory oversubscription is disabled in the scheduler configuration",
                                 group.name(), task.name(), resources.memory_mb()));
         }
 }
@@ -185,7 +214,7 @@ void note_unmet_requirements(const State& state, const Job& job, bool reads_node
                              std::vector<std::string>& notes) {
     if (state.config().pause_eval_broker())
         notes.push_back(
-            "nothing is placed for now: the scheduler's configuration has the evaluation broker paused");
+            "nothing will be placed while the evaluation broker is paused in the scheduler configuration");
     note_resources(state, job, notes);
     if (state.nodes.size() == 0) return;  // no node has registered yet
     note_csi_volumes(state, job, notes);
@@ -193,6 +222,7 @@ void note_unmet_requirements(const State& state, const Job& job, bool reads_node
     if (!reads_nodes) return;
     note_datacenters(state, job, notes);
     note_drivers(state, job, notes);
+    note_unhealthy_drivers(state, job, notes);
     note_volumes(state, job, notes);
     note_devices(state, job, notes);
 }

@@ -3,6 +3,9 @@
 
 #include <gtest/gtest.h>
 
+#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/shortage.h"
+
 namespace drover::server {
 namespace {
 
@@ -11,7 +14,9 @@ class UnmetTest : public ::testing::Test {
     UnmetTest() {
         node_.set_id("n");
         node_.set_datacenter("eu-1");
-        node_.mutable_drivers()->insert({"exec", {}});
+        node_.set_name("h1");
+        driver().set_detected(true);
+        driver().set_healthy(true);
         node_.mutable_host_volumes()->insert({"data", {}});
         auto& device = *node_.mutable_node_resources()->add_devices();
         device.set_vendor("acme");
@@ -31,6 +36,7 @@ class UnmetTest : public ::testing::Test {
         State state;
         state.config_rows.put(std::make_shared<const model::SchedulerConfiguration>(config_));
         if (with_node) state.nodes.put(std::make_shared<const model::Node>(node_));
+        for (const auto& other : other_nodes_) state.nodes.put(std::make_shared<const model::Node>(other));
         std::vector<std::string> out;
         note_unmet_requirements(state, job_, /*reads_nodes=*/true, out);
         return out;
@@ -40,6 +46,7 @@ class UnmetTest : public ::testing::Test {
         EXPECT_EQ(all.size(), 1u);
         return all.empty() ? "" : all[0];
     }
+    model::DriverInfo& driver() { return (*node_.mutable_drivers())["exec"]; }
     model::RequestedDevice& device(const char* name) {
         auto& device = *task_->mutable_resources()->add_devices();
         device.set_name(name);
@@ -48,6 +55,7 @@ class UnmetTest : public ::testing::Test {
 
     model::SchedulerConfiguration config_;
     model::Node node_;
+    std::vector<model::Node> other_nodes_;
     model::Job job_;
     model::Task* task_;
 };
@@ -62,28 +70,55 @@ TEST_F(UnmetTest, NoWarningIfRequirementsAreMet) {
 
 TEST_F(UnmetTest, NamesWhatIsMissingAndTheAlternatives) {
     job_.set_datacenters(0, "us-1");
-    EXPECT_EQ(note(), "no node is in a datacenter of the job (us-1); there are eu-1");
+    EXPECT_EQ(note(), "no node is in the job's datacenters (us-1); available: eu-1");
     EXPECT_TRUE(notes(false).empty()) << "the nodes are yet to come";
     job_.set_datacenters(0, "*");
     task_->set_driver("java");
-    EXPECT_EQ(note(), "group \"g\": task \"t\": no node has the driver \"java\"; there are exec");
+    EXPECT_EQ(note(), "group \"g\": task \"t\": no node has the driver \"java\"; available: exec");
     task_->set_driver("exec");
     auto& volume = (*job_.mutable_task_groups(0)->mutable_volumes())["v"];
     volume.set_type("host");
     volume.set_source("dta");
-    EXPECT_EQ(note(), "group \"g\": no node has the host volume \"dta\"; there are data");
+    EXPECT_EQ(note(), "group \"g\": no node has the host volume \"dta\"; available: data");
     job_.mutable_task_groups(0)->clear_volumes();
     device("fpga");
-    EXPECT_EQ(note(), "group \"g\": task \"t\": no node has the device \"fpga\"; there are acme/gpu/x1");
+    EXPECT_EQ(note(), "group \"g\": task \"t\": no node has the device \"fpga\"; available: acme/gpu/x1");
+}
+
+TEST_F(UnmetTest, WarnsIfADriverIsUnhealthyOnEveryNode) {
+    auto healthy = node_;
+    healthy.set_id("other");
+    driver().set_healthy(false);
+    driver().set_health_description("cgroups are not mounted");
+    EXPECT_EQ(note(),
+              R"(driver "exec" is unhealthy on every node that has it (node "h1": cgroups are not mounted))");
+    other_nodes_ = {healthy};
+    EXPECT_TRUE(notes().empty());
+    other_nodes_[0].set_status("down");
+    EXPECT_EQ(notes().size(), 1u);
+}
+
+TEST_F(UnmetTest, PlacementExplainsAnUnhealthyDriverUnderNomadsLabel) {
+    driver().set_healthy(false);
+    driver().set_health_description("cgroups are not mounted");
+    GroupFeasibility feasibility(job_, job_.task_groups(0));
+    const std::string reason = feasibility.reason(node_);
+    EXPECT_EQ(reason, "missing drivers");
+    Shortages lacking;
+    feasibility.explain(reason, node_, lacking);
+    model::AllocationMetric metric;
+    lacking.put(metric);
+    ASSERT_EQ(metric.shortages_size(), 1);
+    EXPECT_EQ(metric.shortages(0).what(), "driver exec");
+    EXPECT_EQ(metric.shortages(0).found(0), "unhealthy: cgroups are not mounted");
 }
 
 TEST_F(UnmetTest, ExplainsUnsatisfiableDeviceRequests) {
     auto& request = device("gpu");
     request.set_count(3);
     EXPECT_EQ(note(),
-              "group \"g\": task \"t\": 3 of \"gpu\" are asked for, which must be of one model; a node has "
-              "at most 2, of "
-              "acme/gpu/x1");
+              "group \"g\": task \"t\": requests 3 of device \"gpu\", which must be of one model, but a "
+              "node has at most 2 (acme/gpu/x1)");
     request.set_count(1);
     auto& constraint = *request.add_constraints();
     constraint.set_l_target("${device.model}");
@@ -94,7 +129,7 @@ TEST_F(UnmetTest, ExplainsUnsatisfiableDeviceRequests) {
 
 TEST_F(UnmetTest, WarnsAboutDisabledFeatures) {
     task_->mutable_resources()->set_memory_max_mb(200);
-    EXPECT_NE(note().find("memory_max has no effect, the limit is memory (64 MB)"), std::string::npos);
+    EXPECT_NE(note().find("memory_max has no effect, so the limit is memory (64 MB)"), std::string::npos);
     config_.set_memory_oversubscription_enabled(true);
     EXPECT_TRUE(notes().empty());
     config_.set_pause_eval_broker(true);

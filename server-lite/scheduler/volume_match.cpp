@@ -94,13 +94,13 @@ std::string VolumeMatch::match_host(const Request& request, const model::Node& n
     const auto& spec = *request.spec;
     if (!request.claimed_node.empty() && request.claimed_node != node.id()) return "claimed on another node";
     if (const auto own = node.host_volumes().find(request.source); own != node.host_volumes().end())
-        return own->second.read_only() && !spec.read_only() ? "only for reading" : "";
+        return own->second.read_only() && !spec.read_only() ? "read-only" : "";
     RowPtr<Volumes> volume;
     state_->volumes.each_in(Volumes::ByNode, node.id(), [&](const RowPtr<Volumes>& one) {
         if (one->name() == request.source && one->namespace_() == job_->namespace_()) volume = one;
         return !volume;
     });
-    if (!volume) return "not there";
+    if (!volume) return "not found";
     if (volume->state() != model::kVolumeReady) return volume->state();
     if (!model::volume_allows(*volume, spec)) return "not for " + std::string(model::access_mode_of(spec));
     model::AllocVolume given;

@@ -29,10 +29,19 @@ constexpr std::array kTimerNames = {"nomad.broker.wait_time",
                                     "nomad.plan.evaluate",
                                     "nomad.plan.apply",
                                     "raft.commitTime",
-                                    "raft.leader.lastContact"};
+                                    "raft.leader.lastContact",
+                                    "raft.fsm.apply",
+                                    "raft.fsm.restore",
+                                    "raft.snapshot.persist",
+                                    "nomad.job.register",
+                                    "nomad.job.deregister",
+                                    "nomad.client.register",
+                                    "nomad.client.update_status",
+                                    "nomad.client.update_alloc"};
 constexpr std::array kLatencyNames = {"nomad.placement.latency_seconds", "nomad.start.latency_seconds"};
-constexpr std::array kCountNames = {"raft.state.leader", "nomad.plan.node_rejected", "nomad.traces.sent",
-                                    "nomad.traces.dropped"};
+constexpr std::array kCountNames = {
+    "raft.state.leader", "nomad.plan.node_rejected", "nomad.traces.sent", "nomad.traces.dropped",
+    "nomad.rpc.request", "nomad.rpc.request_error",  "nomad.rpc.query",   "nomad.rpc.accept_conn"};
 static_assert(kTimerNames.size() == static_cast<size_t>(ServerMetrics::Timer::End));
 static_assert(kLatencyNames.size() == static_cast<size_t>(ServerMetrics::Latency::End));
 static_assert(kCountNames.size() == static_cast<size_t>(ServerMetrics::Count::End));
@@ -48,6 +57,15 @@ ServerMetrics::Timer ServerMetrics::scheduling(std::string_view job_type) {
     if (job_type == model::kJobTypeBatch) return Timer::ScheduleBatch;
     if (job_type == model::kJobTypeSystem) return Timer::ScheduleSystem;
     return job_type == model::kJobTypeSysBatch ? Timer::ScheduleSysBatch : Timer::ScheduleService;
+}
+
+std::optional<ServerMetrics::Timer> ServerMetrics::rpc_timer(std::string_view method) {
+    if (method == "drover.cluster.Job.Register") return Timer::JobRegister;
+    if (method == "drover.cluster.Job.Deregister") return Timer::JobDeregister;
+    if (method == "drover.cluster.Node.Register") return Timer::NodeRegister;
+    if (method == "drover.cluster.Node.UpdateStatus") return Timer::NodeUpdateStatus;
+    if (method == "drover.cluster.Node.UpdateAllocs") return Timer::NodeUpdateAllocs;
+    return std::nullopt;
 }
 
 void ServerMetrics::Summary::add(Sample sample, size_t samples_max) {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -40,14 +41,34 @@ class ServerMetrics {
         PlanApply,
         Commit,
         LastContact,
+        FsmApply,
+        FsmRestore,
+        SnapshotPersist,
+        JobRegister,
+        JobDeregister,
+        NodeRegister,
+        NodeUpdateStatus,
+        NodeUpdateAllocs,
         End
     };
     // Exported as histograms in seconds, which can be aggregated across servers and time.
     enum class Latency { Placement, Start, End };
-    enum class Count { Terms, NodesRejected, TracesSent, TracesDropped, End };
+    enum class Count {
+        Terms,
+        NodesRejected,
+        TracesSent,
+        TracesDropped,
+        RpcRequests,
+        RpcErrors,
+        RpcQueries,
+        RpcConnections,
+        End
+    };
 
     explicit ServerMetrics(Runtime& runtime) : runtime_(runtime) {}
     static Timer scheduling(std::string_view job_type);
+    // Returns the timer of an RPC such as "drover.cluster.Job.Register", if it has one.
+    static std::optional<Timer> rpc_timer(std::string_view method);
 
     void observe(Timer timer, int64_t ns);
     void observe(Timer timer, int64_t ns, const model::Evaluation& eval);  // also records it for the job

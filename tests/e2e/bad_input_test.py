@@ -56,7 +56,7 @@ class JobFiles(unittest.TestCase):
         self.assertIn("missing drivers", " ".join(metric["ConstraintFiltered"]))
         self.assertIn("missing drivers", self.agent.cli("job", "status", "nodriver").stdout)
         told = self.agent.put("/v1/validate/job", {"Job": job("nodriver", [task(driver="nosuch")])})["Warnings"]
-        self.assertRegex(told, 'task "t": no node has the driver "nosuch"; there are .*raw_exec')
+        self.assertRegex(told, 'task "t": no node has the driver "nosuch"; available: .*raw_exec')
 
     def test_missing_command_fails_the_task_with_its_path(self):
         for driver in ("raw_exec", "exec"):

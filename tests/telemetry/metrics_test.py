@@ -6,8 +6,10 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import unittest
+import urllib.error
 import urllib.parse
 import urllib.request
 from typing import Any
@@ -56,6 +58,27 @@ def samples(agent: Any, name: str, token: str = "", **labels: str) -> list[float
 
 def shell(script: str, **more: Any) -> Any:
     return task(command="/bin/sh", args=("-c", script), **more)
+
+
+class Restarted(unittest.TestCase):
+    def test_raft_snapshots_and_connections_are_measured(self) -> None:
+        agent = Agent("server { raft_snapshot_threshold = 4 }")
+        self.addCleanup(agent.destroy)
+        agent.start()
+
+        def snapshot_stored() -> bool:
+            agent.put("/v1/namespace/team", {"Name": "team"})
+            return samples(agent, "state.snapshotIndex")[0] > 0
+        wait_for("a snapshot", snapshot_stored)
+        self.assertGreater(samples(agent, "raft.snapshot.persist")[0], 0)
+        self.assertEqual(samples(agent, "raft.fsm.restore"), [0])
+        agent.stop()
+        agent.start()
+        self.assertEqual(samples(agent, "raft.fsm.restore"), [1])
+        [before] = samples(agent, "nomad.rpc.accept_conn")
+        with socket.create_connection(("127.0.0.1", agent.rpc)) as connection:
+            connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+            wait_for("a connection", lambda: samples(agent, "nomad.rpc.accept_conn")[0] > before)
 
 
 class Scraped(unittest.TestCase):
@@ -123,10 +146,11 @@ scrape_configs:
 
     def test_the_server_is_measured(self) -> None:
         self.holds("nomad_raft_leading == 1", "nomad_raft_state_leader == 1", "nomad_raft_apply > 0",
-                   "nomad_raft_appliedIndex > 0", "nomad_nomad_autopilot_healthy == 1",
+                   "nomad_raft_appliedIndex > 0", "nomad_raft_peers == 1", "nomad_nomad_autopilot_healthy == 1",
                    'nomad_nomad_nodes{status="ready"} == 1', "nomad_nomad_blocked_evals_total_blocked == 1")
         for timer in ("raft_commitTime", "nomad_broker_wait_time", "nomad_broker_process_time", "nomad_plan_submit",
-                      "nomad_plan_evaluate", "nomad_plan_apply", "nomad_worker_invoke_scheduler_service"):
+                      "nomad_plan_evaluate", "nomad_plan_apply", "nomad_worker_invoke_scheduler_service",
+                      "raft_fsm_apply", "nomad_job_register", "nomad_client_update_alloc"):
             self.holds(f"nomad_{timer}_count > 0", f"nomad_{timer}_sum > 0", f'nomad_{timer}{{quantile="0.99"}}')
         for name in ("placement", "start"):
             self.holds(f"histogram_quantile(0.5, nomad_nomad_{name}_latency_seconds_bucket) > 0")
@@ -134,6 +158,22 @@ scrape_configs:
         self.assertEqual([types["nomad_" + name] for name in (
             "nomad_plan_apply", "nomad_start_latency_seconds", "client_plugin_restarts", "client_uptime")],
             ["summary", "histogram", "counter", "gauge"])
+
+    def test_requests_are_counted_and_timed(self) -> None:
+        def counts() -> list[float]:
+            return [samples(self.agent, "nomad." + name)[0]
+                    for name in ("rpc.request", "rpc.query", "rpc.request_error", "job.deregister")]
+        before = counts()
+        for _ in range(20):
+            self.agent.get("/v1/jobs")
+            with self.assertRaises(urllib.error.HTTPError):
+                api(self.agent, "/v1/job/absent/evaluate", body={"JobID": "absent"})
+        self.agent.run_job(job("brief", [shell("true")], kind="batch"))
+        self.agent.cli("job", "stop", "-detach", "brief")
+        for old, new, added in zip(before, counts(), (42, 20, 20, 1)):
+            self.assertGreaterEqual(new - old, added)
+        self.holds("nomad_nomad_rpc_request_error < nomad_nomad_rpc_request", "nomad_nomad_client_register_count > 0",
+                   "nomad_nomad_client_update_status_count > 0")
 
     def test_starts_and_ends_are_counted_once(self) -> None:
         self.agent.run_job(job("done", [shell("true")], kind="batch", count=3))

@@ -148,6 +148,7 @@ void consensus_metrics(Replica& replica, ServerMetrics& metrics, const DutyRef<L
     const auto term = current_leader();
     ports::add_gauge(out, "raft.leading", {}, term != nullptr);
     ports::add_gauge(out, "raft.term", {}, standing.term);
+    ports::add_gauge(out, "raft.peers", {}, replica.log().peers().size());
     ports::add_gauge(out, "raft.lastIndex", {}, standing.last_index);
     ports::add_gauge(out, "raft.commitIndex", {}, standing.commit_index);
     ports::add_gauge(out, "raft.appliedIndex", {}, standing.applied_index);
