@@ -2,6 +2,7 @@
 #include "cli/job/first_failure.h"
 
 #include "base/strings.h"
+#include "model/check_text.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -58,10 +59,10 @@ std::string failing_checks(api::Client& agent, const std::string& alloc_id, std:
     if (!agent.get_message(fmt::format("/v1/client/allocation/{}/checks", alloc_id), checks)) return "";
     std::set<std::string> lines;
     for (const auto& [id, check] : checks.by_id())
-        if (check.status() == "failure")
-            lines.insert(fmt::format("\n{}Check {} of service {} is failing: {}", prefix,
-                                     quoted(check.check()), quoted(check.service()),
-                                     replace_all(trim(check.output()), "\n", " ")));
+        if (check.status() == "failure") {
+            const auto text = model::failing_check_text(check.service(), check.check(), check.output());
+            lines.insert(fmt::format("\n{}{}", prefix, replace_all(text, "\n", " ")));
+        }
     return join({lines.begin(), lines.end()}, "");
 }
 

@@ -2,6 +2,7 @@
 drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex LIBS re2
   SRCS
     canonicalize.cpp
+    check_text.cpp
     connect.cpp
     cron.cpp
     csi.cpp

@@ -76,7 +76,12 @@ std::optional<int64_t> attempt_exit_code(const model::Allocation& alloc, const m
         if (best && rank <= *best) continue;
         best = rank;
         code.reset();
-        if (exit) code = exit->signal() != 0 ? kSignalExitBase + exit->signal() : exit->exit_code();
+        if (!exit) continue;
+        // A driver that cannot get the exit status reports an error, and leaves the code at 0.
+        if (exit->signal() != 0)
+            code = kSignalExitBase + exit->signal();
+        else if (exit->exit_code() != 0 || !state.failed() || exit->message().empty())
+            code = exit->exit_code();
     }
     return code;
 }

@@ -2,6 +2,7 @@
 #include "server-lite/state/job_diagnosis.h"
 
 #include "base/strings.h"
+#include "model/check_text.h"
 #include "model/status.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
@@ -13,7 +14,6 @@ namespace drover::server {
 namespace {
 
 constexpr size_t kSummaryBytesMax = 400;
-constexpr size_t kPageTextBytesMax = 120;
 
 // Returns the event at `index`, or the restart request that caused it, such as that of `check_restart`.
 const model::TaskEvent& root_cause(const model::TaskState& task, int index) {
@@ -96,39 +96,12 @@ Diagnosis diagnose_placement(const State& state, const model::Job& job) {
     return {Diagnosis::Cause::Placement, summary_line(join(groups, ". ")), latest->create_time()};
 }
 
-// Returns the beginning of an HTML page's text, without a heading that repeats the title.
-std::string page_text(std::string_view html) {
-    std::vector<std::string> parts;
-    for (const auto& element : split(html, '<')) {
-        const auto end = element.find('>');
-        const auto tag = to_lower(element.substr(0, end));
-        if (end == std::string::npos || tag.starts_with("style")) continue;
-        if (tag.starts_with("script") && !trim(element.substr(end + 1)).empty()) break;  // may contain "<"
-        const std::string part(trim(element.substr(end + 1)));
-        if (!part.empty() && (parts.empty() || parts.back() != part)) parts.push_back(part);
-    }
-    const auto text = join(parts, " ");
-    if (text.empty()) return "the response is an HTML page";
-    return text.size() > kPageTextBytesMax ? text.substr(0, text.rfind(' ', kPageTextBytesMax)) + " ..."
-                                           : text;
-}
-
-std::string failing_check_text(const std::string& service, const model::ServiceCheckState& check) {
-    const bool unnamed = check.name() == fmt::format("service: \"{}\" check", service);
-    const auto text = fmt::format("{} of service \"{}\" is failing",
-                                  unnamed ? "The check" : fmt::format("Check \"{}\"", check.name()), service);
-    const auto output = trim(check.output());
-    if (output.empty()) return text;
-    const bool html =
-        output.starts_with("<!") || (output.starts_with('<') && output.find("</") != std::string::npos);
-    return fmt::format("{}: {}", text, html ? page_text(output) : std::string(output));
-}
-
 Diagnosis diagnose_checks(const State& state, const model::Job& job) {
     for (const auto& service : failing_services(state, job))
         for (const auto& check : service->checks()) {
             if (check.status() != model::kServiceCritical) continue;
-            const auto text = failing_check_text(service->service_name(), check);
+            const auto text =
+                model::failing_check_text(service->service_name(), check.name(), check.output());
             return {Diagnosis::Cause::Check, summary_line(text), 0, service->alloc_id(),
                     service->task_name()};
         }
