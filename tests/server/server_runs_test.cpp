@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "proto/cluster/health.pb.h"
 #include "proto/cluster/runs.pb.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -135,6 +136,20 @@ TEST_F(RunsTest, FailedIndexWaitsWhileItHasAttemptsLeft) {
     end(0, 9);
     EXPECT_EQ(statuses(), "failed: failed/2");
     EXPECT_EQ(read().exit_code(), 9);
+}
+
+TEST(AttemptExitCode, IsUnknownIfTheDriverReportedOnlyAnError) {
+    model::TaskGroup group;
+    group.add_tasks()->set_name("t");
+    model::Allocation alloc;
+    auto& task = (*alloc.mutable_task_states())["t"];
+    task.set_failed(true);
+    auto& event = *task.add_events();
+    event.set_type("Terminated");
+    event.set_message("the queue is gone");
+    EXPECT_EQ(attempt_exit_code(alloc, group), std::nullopt);
+    event.set_exit_code(3);
+    EXPECT_EQ(attempt_exit_code(alloc, group), 3);
 }
 
 TEST_F(RunsTest, OutcomeOutlivesAStopAndGarbageCollection) {
