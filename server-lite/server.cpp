@@ -49,13 +49,11 @@ void warn_of_open_port(const Core& core, bool others_reach_it) {
     };
     if (core.options.tls->accepts_plaintext())
         warn(
-            "the cluster's port takes calls without TLS: whoever reaches it can act as a server or client, "
-            "and read "
-            "variables and their root keys on the way");
+            "the RPC port accepts calls without TLS: anyone who can reach it can act as a server or client, "
+            "and read variables and their root keys in transit");
     else if (!core.options.tls->checks_names())
         warn(
-            "tls.verify_server_hostname is false: whoever has any certificate of the authority can act as a "
-            "server");
+            "tls.verify_server_hostname is false: anyone with a certificate from the CA can act as a server");
 }
 
 // The configuration was checked when it was read.

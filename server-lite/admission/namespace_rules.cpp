@@ -49,7 +49,7 @@ std::string pool_refusal(const model::Namespace& ns, const model::Job& job) {
     const auto& pools = ns.node_pool_configuration();
     std::string allowed = default_pool(ns);
     if (!pools.allowed().empty()) allowed += ", " + join_names(pools.allowed());
-    if (!pools.denied().empty()) allowed = "each one but " + join_names(pools.denied());
+    if (!pools.denied().empty()) allowed = "all except " + join_names(pools.denied());
     return fmt::format(R"(node pool "{}" is not allowed in namespace "{}"; allowed: {})", job.node_pool(),
                        job.namespace_(), allowed);
 }

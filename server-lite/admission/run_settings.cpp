@@ -41,7 +41,7 @@ Status validate_shared_path(const std::string& path) {
     if (!path.starts_with('/') || std::any_of(parts.begin() + 1, parts.end(), is_odd))
         return make_error(
             Code::InvalidArgument,
-            R"(path is {:?}, expected an absolute path such as "/home", with no slash at its end)", path);
+            R"(path is {:?}, expected an absolute path such as "/home", without a trailing slash)", path);
     for (const std::string_view own : {"alloc", "dev", "local", "proc", "secrets", "sys"})
         if (parts[1] == own)
             return make_error(Code::InvalidArgument,
@@ -94,7 +94,7 @@ Status check_task_user(const model::Task& task, const std::string& user) {
             user);
     if (const auto option = user_changing_option(task); !option.empty())
         return make_error(Code::PermissionDenied,
-                          "could act as another user than {:?} through config.{}: remove the option", user,
+                          "could run as a user other than {:?} through config.{}: remove the option", user,
                           option);
     return {};
 }
@@ -129,7 +129,7 @@ std::string submitter_of(const State& state, const Caller& caller) {
 
 Status validate_run_settings(const model::NamespaceRuns& settings) {
     if (settings.volumes_size() > kSharedVolumesMax)
-        return make_error(Code::InvalidArgument, "there are {} volumes, at most {} are allowed",
+        return make_error(Code::InvalidArgument, "found {} volumes, expected at most {}",
                           settings.volumes_size(), kSharedVolumesMax);
     std::set<std::string> names, paths;
     for (const auto& volume : settings.volumes()) {

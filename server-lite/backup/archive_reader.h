@@ -40,7 +40,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
             return damaged(fmt::format("expected a gzip-compressed tar archive with {}: {}", name, why()));
         const char* const found = archive_entry_pathname(entry);
         if (found == nullptr || found != name)
-            return damaged(fmt::format("found the file \"{}\" where {} is expected: this is not a snapshot",
+            return damaged(fmt::format("found the file \"{}\", expected {}: this is not a snapshot",
                                        visible(found ? found : ""), name));
         sum_ = crypto::Hasher::sha256();
         size_ = static_cast<uint64_t>(std::max<int64_t>(0, archive_entry_size(entry)));
@@ -67,7 +67,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
         DROVER_CHECK(next(name));
         if (size_ > kSmallFileBytesMax)
             return damaged(
-                fmt::format("{} has {} bytes, at most {} are expected", name, size_, kSmallFileBytesMax));
+                fmt::format("{} has {} bytes, expected at most {}", name, size_, kSmallFileBytesMax));
         std::string out(size_, '\0');
         if (Read(out.data(), static_cast<int>(size_)) != static_cast<int>(size_))
             return damaged(fmt::format("{} is truncated: {}", name, why()));

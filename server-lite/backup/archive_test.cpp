@@ -122,7 +122,7 @@ TEST(Archive, ExplainsWhyAFileIsNotASnapshot) {
     };
     expect_error("", "meta.json");
     expect_error("hello", "expected a gzip-compressed tar archive with meta.json");
-    expect_error(tar({{"notes.txt", "x"}}), "found the file \"notes.txt\" where meta.json is expected");
+    expect_error(tar({{"notes.txt", "x"}}), "found the file \"notes.txt\", expected meta.json");
     expect_error(
         tar({{"meta.json", R"({"Version":1,"ID":"2-266-1","Index":266,"Term":2,"Peers":"kQ==","Size":4})"},
              {"state.bin", "abcd"}}),
@@ -130,7 +130,7 @@ TEST(Archive, ExplainsWhyAFileIsNotASnapshot) {
     expect_error(tar({{"meta.json", R"({"Version":1,"DroverFormat":3})"}}),
                  "format 1.3, this version reads 1.2");
     const std::string with_keys = R"({"Version":1,"DroverFormat":2})";
-    expect_error(tar({{"meta.json", with_keys}, {"state.bin", ""}}), "where keys.json is expected");
+    expect_error(tar({{"meta.json", with_keys}, {"state.bin", ""}}), "expected keys.json");
     expect_error(tar({{"meta.json", with_keys}, {"keys.json", "{}"}}), "keys.json has no WrappedKey");
     expect_error(tar({{"meta.json", R"({"Version":1,"DroverFormat":1,"Size":5})"}, {"state.bin", "abcd"}}),
                  "state.bin has 4 bytes, meta.json says 5");

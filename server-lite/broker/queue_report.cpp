@@ -168,7 +168,7 @@ class QueueReport {
     void add_user_hold(const model::Job& job) {
         const auto summary = state_->summary(job.namespace_(), job.id());
         const auto& controls = summary->controls();
-        auto row = queued_job(job, "held", "it waits for `drover job release`");
+        auto row = queued_job(job, "held", "it is waiting for `drover job release`");
         for (const auto& group : job.task_groups()) {
             const auto found = controls.groups().find(group.name());
             const auto& indexes = found == controls.groups().end()

@@ -39,7 +39,7 @@ std::vector<cmd::Command> RejectionTracker::count(const State& state, const Chec
             update.mutable_event()->set_subsystem("Scheduler");
             update.mutable_event()->set_timestamp(now);
             update.mutable_event()->set_message(fmt::format(
-                "Node marked as ineligible: {} plans for it were refused within {}, the last for: {}",
+                "Node marked as ineligible: {} plans for it were rejected within {}; latest reason: {}",
                 threshold_, format_duration(window_ns_), reason));
         }
         if (times.empty()) times_.erase(id);

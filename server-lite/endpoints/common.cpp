@@ -35,15 +35,14 @@ Status check_name(std::string_view what, const std::string& name) {
     constexpr size_t kNameMax = 128;
     const auto fits = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) || c == '-'; };
     if (!name.empty() && name.size() <= kNameMax && std::all_of(name.begin(), name.end(), fits)) return {};
-    return make_error(Code::InvalidArgument,
-                      "{} name \"{}\": 1 to {} letters, digits and dashes are expected", what, name,
-                      kNameMax);
+    return make_error(Code::InvalidArgument, "{} name \"{}\": expected 1 to {} letters, digits and dashes",
+                      what, name, kNameMax);
 }
 
 Status check_description(const std::string& description) {
     constexpr size_t kDescriptionMax = 256;
     if (description.size() <= kDescriptionMax) return {};
-    return make_error(Code::InvalidArgument, "the description has {} bytes: at most {} are expected",
+    return make_error(Code::InvalidArgument, "the description has {} bytes, expected at most {}",
                       description.size(), kDescriptionMax);
 }
 

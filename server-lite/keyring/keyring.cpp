@@ -50,7 +50,7 @@ Result<cmd::KeyFile> read_key_file(const std::string& path, const std::string& i
         return make_error(Code::Unimplemented, "{}: format {}, this version reads {} and {}", path,
                           file.format(), kKeyFileFormat, kEncryptedKeyFileFormat);
     if (file.key_id() != id || file.algorithm() != kKeyAlgorithm)
-        return make_error(Code::DataLoss, "{}: it has key {} for {}, and {} for {} is expected", path,
+        return make_error(Code::DataLoss, "{}: found key {} for {}, expected key {} for {}", path,
                           file.key_id(), file.algorithm(), id, kKeyAlgorithm);
     return file;
 }
@@ -146,7 +146,7 @@ Status Keyring::import_key(const cluster::RootKeyBytes& given) {
     const auto& id = given.key_id();
     if (!is_uuid(id) || given.algorithm() != kKeyAlgorithm || given.key().size() != crypto::Key::kBytes)
         return make_error(Code::InvalidArgument,
-                          "root key \"{}\" for \"{}\" with {} bytes: a UUID, {} and {} are expected", id,
+                          "root key \"{}\" for \"{}\" with {} bytes: expected a UUID, {} and {} bytes", id,
                           given.algorithm(), given.key().size(), kKeyAlgorithm, crypto::Key::kBytes);
     {
         const std::lock_guard lock(mutex_);

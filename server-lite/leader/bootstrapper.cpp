@@ -23,7 +23,7 @@ void Bootstrapper::write_namespaces(const State& state) {
     *namespaces.Add() = *first;
     for (const auto& name : names)
         if (!state.namespaces.get(name)) namespaces.Add()->set_name(name);
-    term_.propose_with_retry(std::move(command), "write the first namespaces",
+    term_.propose_with_retry(std::move(command), "write the initial namespaces",
                              [this] { write_namespaces(*replica_.store.snapshot()); });
 }
 
@@ -46,7 +46,7 @@ void Bootstrapper::begin(const State& state) {
         out.set_enable_redundancy_zones(configured.enable_redundancy_zones());
         out.set_disable_upgrade_migration(configured.disable_upgrade_migration());
         out.set_enable_custom_upgrades(configured.enable_custom_upgrades());
-        term_.propose_quietly(std::move(command), "write the autopilot's configuration");
+        term_.propose_quietly(std::move(command), "write the autopilot configuration");
     }
     write_scheduler_config(state);
 }

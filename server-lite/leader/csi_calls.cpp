@@ -14,7 +14,7 @@ constexpr int64_t kCsiAckTimeoutNs = 20 * kSecond;  // an unacknowledged call fa
 constexpr size_t kCsiCallsMax = 10'000;
 
 Error csi_term_over() {
-    return {Code::Cancelled, "this server does not lead any more"};
+    return {Code::Cancelled, "this server is no longer the leader"};
 }
 
 // Converts a CSI plugin's gRPC status code. Codes such as Unavailable become Unknown, because they would make
@@ -81,7 +81,7 @@ void CsiCalls::schedule_timeout(const std::string& id) {
             }
             const auto why =
                 make_error(Code::Unknown, "plugin {:?}: {}: {} within {} s", pending.call.plugin_id(),
-                           pending.call.method(), pending.taken ? "no answer" : "no node has taken the call",
+                           pending.call.method(), pending.taken ? "no answer" : "no node accepted the call",
                            pending.age_ns / kSecond);
             callbacks.emplace_back([done = std::move(pending.done), why] { done(why); });
             calls_.erase(found);

@@ -140,7 +140,7 @@ Status MachineManager::check_remaining_servers(const std::string& server_id) con
     }
     if (voters == 0)
         return Error(Code::FailedPrecondition,
-                     "this is the only server that can lead: add another one first");
+                     "this is the only server that can be the leader: add another one first");
     const int needed = replica_.config.log().engine() == "etcd" ? 1 : voters / 2 + 1;
     if (responding >= needed) return {};
     if (replica_.runtime.mono_now() - elected_at_ < kFirstProbesNs) return no_leader_error();

@@ -83,7 +83,7 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
         if (launch_waits_for_nodes(*state, *job, now)) return wait(id, kSecond);
         if (term_.clock_in_doubt()) return wait(id, kSecond);
         if (origin != last->at())
-            log::warn("server", "correcting a periodic job's last launch, which lies in the future",
+            log::warn("server", "correcting a periodic job's last launch, which is in the future",
                       {{"job", id.second}, {"namespace", id.first}, {"launch", format_rfc3339(last->at())}});
         const auto following = model::next_launch(job->periodic(), *due);
         const bool missed_several = following && *following != 0 && *following <= now;

@@ -42,7 +42,7 @@ void Term::propose(cmd::Command command, raft::Consensus::Done done) {
         std::move(command),
         [self = shared_from_this(), done = std::move(done)](Result<uint64_t> index) {
             if (!index && self->has_ended())
-                index = Error(Code::Cancelled, "this server does not lead any more");
+                index = Error(Code::Cancelled, "this server is no longer the leader");
             done(std::move(index));
         },
         number_);

@@ -79,7 +79,7 @@ void UpgradeWatcher::update() {
     for (const auto& server : known) level = std::min(level, std::max(server.level(), in_use));
     const auto blockers = level < model::kFeatureLevel ? servers_below(model::kFeatureLevel, known) : "";
     if (std::exchange(logged_blockers_, blockers) != blockers && !blockers.empty())
-        log::info(kUpgradeComponent, "new features wait until these servers are upgraded or removed",
+        log::info(kUpgradeComponent, "new features are disabled until these servers are upgraded or removed",
                   {{"servers", blockers}});
     // Propose nothing while any server is at the base feature level, because it could not parse a
     // FeatureLevel command.

@@ -41,7 +41,7 @@ Result<raft::Peer> read_peer(const model::Value& value, const raft::Members& kno
     if (value.kind_case() == model::Value::kStringValue)
         return peer_with_address(value.string_value(), known, at);
     if (value.kind_case() != model::Value::kMapValue)
-        return entry_error(at, fmt::format("found {}, {{\"id\": ..., \"address\": ...}} is expected",
+        return entry_error(at, fmt::format("found {}, expected {{\"id\": ..., \"address\": ...}}",
                                            model::json::encode_value(value)));
     raft::Peer peer{"", "", true};
     for (const auto& [name, field] : value.map_value().fields()) {
@@ -53,10 +53,9 @@ Result<raft::Peer> read_peer(const model::Value& value, const raft::Members& kno
             peer.voter = !field.bool_value();
         else
             return entry_error(
-                at,
-                fmt::format("found \"{}\": {}; id and address (strings) and non_voter (true or false) are "
-                            "expected",
-                            name, model::json::encode_value(field)));
+                at, fmt::format(
+                        "found \"{}\": {}; expected id and address (strings) and non_voter (true or false)",
+                        name, model::json::encode_value(field)));
     }
     if (!is_uuid(peer.id))
         return entry_error(at, fmt::format("id \"{}\": expected the UUID that `operator raft list-peers` and "
@@ -65,7 +64,7 @@ Result<raft::Peer> read_peer(const model::Value& value, const raft::Members& kno
     const auto address = parse_host_port(peer.address);
     if (!address || address->port == 0)
         return entry_error(
-            at, fmt::format("address \"{}\": host:port of the cluster RPC is expected", peer.address));
+            at, fmt::format("address \"{}\": expected the host:port of the cluster RPC", peer.address));
     return peer;
 }
 
@@ -96,7 +95,7 @@ Status apply_peers_file(const std::string& dir, const std::string& path) {
 Result<raft::Members> read_peers(const std::string& text, const raft::Members& known) {
     DROVER_TRY(const auto value, model::json::parse_value(text));
     if (value.kind_case() != model::Value::kListValue || value.list_value().values().empty())
-        return make_error(Code::InvalidArgument, "a list of servers is expected");
+        return make_error(Code::InvalidArgument, "expected a list of servers");
     raft::Members members;
     std::set<std::string> ids, addresses;
     for (const auto& each : value.list_value().values()) {
@@ -115,7 +114,7 @@ Result<raft::Members> read_peers(const std::string& text, const raft::Members& k
 Status use_peers_file(const std::string& dir) {
     const auto own = join_path(dir, "peers.json"), nomads = join_path(dir, "raft/peers.json");
     if (path_exists(own) && path_exists(nomads))
-        return make_error(Code::InvalidArgument, "there are {} and {}: one is expected", own, nomads);
+        return make_error(Code::InvalidArgument, "both {} and {} exist: remove one", own, nomads);
     const auto& path = path_exists(nomads) ? nomads : own;
     if (!path_exists(path)) return {};
     DROVER_CHECK(apply_peers_file(dir, path));

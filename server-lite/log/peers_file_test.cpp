@@ -83,13 +83,14 @@ TEST_F(PeersFileTest, AcceptsAnAddressListAtNomadsPath) {
 
 TEST_F(PeersFileTest, RejectsInvalidFiles) {
     refused("", "peers.json");
-    refused("{}", "a list of servers is expected");
-    refused("[]", "a list of servers is expected");
+    refused("{}", "expected a list of servers");
+    refused("[]", "expected a list of servers");
     refused("[1]", "entry 0: found 1");
     refused(R"(["10.0.0.7:4647"])",
             "\"10.0.0.7:4647\" is not a server of this cluster, which has 10.0.0.1:4647");
     refused(R"([{"id": "a", "address": "h:1"}])", "entry 0: id \"a\": expected the UUID");
-    refused(fmt::format(R"([{{"id": "{}", "address": "h"}}])", ids_[0]), "address \"h\": host:port");
+    refused(fmt::format(R"([{{"id": "{}", "address": "h"}}])", ids_[0]),
+            "address \"h\": expected the host:port");
     refused(fmt::format(R"([{{"id": "{}", "adress": "h:1"}}])", ids_[0]), "found \"adress\"");
     refused(R"(["10.0.0.1:4647", "10.0.0.1:4647"])", "is listed twice");
     refused(R"(["10.0.0.2:4647"])", "this server is not listed: its id is " + ids_[0]);

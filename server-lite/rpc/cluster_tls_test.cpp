@@ -228,7 +228,7 @@ TEST_F(ClusterTlsTest, WarnsOfAnExposedPlaintextPort) {
     std::mutex mutex;
     const int tap = log::add_tap(log::Level::Warn, [&](std::string_view line) {
         const std::lock_guard lock(mutex);
-        if (line.find("takes calls without TLS") != line.npos) lines.emplace_back(line);
+        if (line.find("accepts calls without TLS") != line.npos) lines.emplace_back(line);
     });
     start("server.global.nomad", [](auto& config) { config.clear_tls(); });
     server_.reset();

@@ -106,9 +106,9 @@ class Call final : public grpc::ServerGenericBidiReactor {
                                              ->New());
         grpc::ProtoBufferReader reader(&request_bytes_);
         if (!request->ParseFromZeroCopyStream(&reader))
-            return Finish(
-                grpc::Status(grpc::StatusCode::INVALID_ARGUMENT,
-                             fmt::format("the request is no {}", method_->input_type()->full_name())));
+            return Finish(grpc::Status(
+                grpc::StatusCode::INVALID_ARGUMENT,
+                fmt::format("the request is not a valid {}", method_->input_type()->full_name())));
         hold();
         router_.call(
             *method_, std::move(request), hops_,
@@ -184,16 +184,16 @@ struct GrpcListener::Impl {
 // first answer tells the caller what is wrong.
 void GrpcListener::Impl::take(int socket, UniqueFd connection, char first) {
     const auto warn = [&](const std::string& why) {
-        tls->warn("server.rpc", "a connection is refused", peer_host(connection.get()), why);
+        tls->warn("server.rpc", "refused a connection", peer_host(connection.get()), why);
     };
     const bool speaks_tls = first == kTlsBegins;
-    if (speaks_tls && !encrypted) warn("it begins with TLS, and this server has none (tls.rpc)");
+    if (speaks_tls && !encrypted) warn("it uses TLS, which is disabled on this server (tls.rpc)");
     if (!speaks_tls && first != kGrpcBegins && first != 0)
-        return warn(fmt::format("it begins with byte 0x{:02x}, which no agent of drover's does",
+        return warn(fmt::format("it begins with byte 0x{:02x}, which is neither TLS nor gRPC",
                                 static_cast<unsigned char>(first)));
     if (const auto open = callers.too_many(connection.get()); open != 0)
         return warn(fmt::format(
-            "it would be number {} of this address, and limits.rpc_max_conns_per_client allows no more",
+            "it would be connection {} from this address, which exceeds limits.rpc_max_conns_per_client",
             open));
     if (speaks_tls) service.connections.add(connection.get());
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters parameters;
@@ -235,7 +235,7 @@ Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpLis
     builder.RegisterCallbackGenericService(&impl->service);
     if (more) builder.RegisterService(more);
     impl->server = builder.BuildAndStart();
-    if (!impl->server) return make_error(Code::Internal, "the RPC server cannot be started");
+    if (!impl->server) return make_error(Code::Internal, "cannot start the RPC server");
     impl->listener->start([to = impl.get(), &metrics](int socket, UniqueFd connection, char first) {
         metrics.add(ServerMetrics::Count::RpcConnections);
         to->take(socket, std::move(connection), first);

@@ -41,7 +41,7 @@ Result<ListPosition> ListPosition::parse(std::string_view token) {
     const auto index = parse_uint(token.substr(0, dot));
     if (!index || dot == std::string_view::npos)
         return make_error(Code::InvalidArgument,
-                          "next_token \"{}\": the X-Nomad-NextToken of the page before is expected", token);
+                          "next_token \"{}\": expected the X-Nomad-NextToken of the previous page", token);
     return ListPosition{*index, token.substr(dot + 1)};
 }
 

@@ -379,9 +379,9 @@ void RpcRouter::on_forward_result(const CallPtr& rpc, Result<std::unique_ptr<Mes
     // Report `Unknown` rather than `Unavailable`, because retrying on another server of this region would not
     // help the caller.
     if (!rpc->region.empty())
-        return retry_later(
-            rpc, make_error(Code::Unknown, "region \"{}\" does not answer: {}: {}", rpc->region, rpc->sent_to,
-                            took > kRegionTimeoutNs ? "it takes too long" : text));
+        return retry_later(rpc,
+                           make_error(Code::Unknown, "region \"{}\" is not responding: {}: {}", rpc->region,
+                                      rpc->sent_to, took > kRegionTimeoutNs ? "timed out" : text));
     if (recalled || text == ports::kNoLeader) return retry_later(rpc, no_leader_error());
     retry_later(rpc, make_error(Code::Unavailable, "leader {}: {}", rpc->sent_to, text));
 }

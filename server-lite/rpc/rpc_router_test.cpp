@@ -307,7 +307,7 @@ TEST_F(RpcRouterTest, ForwardsToTheRequestedRegion) {
     const auto lost = ports::call_sync<JobListResponse>(*router_, "Job.List", list);
     ASSERT_FALSE(lost);
     EXPECT_EQ(lost.error().code(), Code::Unknown);
-    EXPECT_NE(lost.error().message().find("region \"far\" does not answer: " + far_address_),
+    EXPECT_NE(lost.error().message().find("region \"far\" is not responding: " + far_address_),
               std::string::npos)
         << lost.error().message();
 }

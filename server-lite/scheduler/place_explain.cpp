@@ -28,8 +28,8 @@ struct DeviceCount {
         auto out = fmt::format("node {} has {} free", node.name(), free);
         if (usable < free) out += fmt::format(", but {} on another NUMA node", free - usable);
         if (option.memory_mb > 0 && free == 0 && memory_left_mb > 0)
-            out +=
-                fmt::format(" ({} MiB asked, at most {} MiB left on one)", option.memory_mb, memory_left_mb);
+            out += fmt::format(" ({} MiB requested, at most {} MiB left on one)", option.memory_mb,
+                               memory_left_mb);
         return unhealthy > 0 ? fmt::format("{} and {} unhealthy", out, unhealthy) : out;
     }
 };
@@ -137,8 +137,7 @@ void Placer::explain_ports(const GroupView& v, const Column& column, Shortages& 
         const std::pair<std::string, int64_t> at{ip, port->value()};
         lacking.instead(
             fmt::format("port {}", port->value()),
-            column.usage->ports.contains(at) ? holder(state_, job_, node, at) : "kept free by the node",
-            node);
+            column.usage->ports.contains(at) ? holder(state_, job_, node, at) : "reserved by the node", node);
     }
     int wanted = 0;
     for (const auto& network : v.group->networks()) wanted += network.dynamic_ports_size();

@@ -102,7 +102,7 @@ std::optional<PlaceOption> Placer::select_only(const PlaceRequest& request, mode
         return std::nullopt;
     }
     Scored s{false, index_of(*column) < nodes_.size() ? v.feasibility.reason(*column->node)
-                                                      : "node takes nothing new"};
+                                                      : "node is not accepting allocations"};
     if (s.lacks.empty()) s = score(v, *column, *column->usage);
     std::optional<PlaceOption> option;
     if (s.lacks.empty()) s.lacks = take(v, *column, *column->usage, option);

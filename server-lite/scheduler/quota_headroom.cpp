@@ -140,7 +140,7 @@ void QuotaHeadroom::add_reserved_shortages(const QuotaDemand& demand, std::vecto
     const auto check = [&](const QuotaDimension& dimension, int64_t reserved, std::string_view kind) {
         const int64_t wanted = demand.of(dimension), used = dimension.of(now_);
         if (wanted == 0 || used + reserved + wanted <= dimension.amount || !claim(demand).empty()) return;
-        out.push_back(fmt::format("{} of quota {}: {}{} asked for, {} {} {}, {} used", dimension.name, name_,
+        out.push_back(fmt::format("{} of quota {}: {}{} requested, {} {} {}, {} used", dimension.name, name_,
                                   dimension.text(wanted), dimension.unit, dimension.text(dimension.amount),
                                   kind, kQuotaIsReserved, dimension.text(used)));
     };
@@ -161,7 +161,7 @@ std::vector<std::string> QuotaHeadroom::lacks(const QuotaDemand& demand) const {
             running + stopping + wanted <= std::max(limit.amount, before + stopping_before_[i]))
             continue;
         out.push_back(fmt::format(
-            "{} of quota {}: {}{} asked for, {} allowed, {} used{}{}", limit.name, name_, limit.text(wanted),
+            "{} of quota {}: {}{} requested, {} allowed, {} used{}{}", limit.name, name_, limit.text(wanted),
             limit.unit, limit.text(limit.amount), limit.text(running + stopping),
             stopping > 0 ? fmt::format(" ({} still stopping)", limit.text(stopping)) : "",
             wanted > limit.amount ? kExceedsWholeQuota : ""));

@@ -46,7 +46,7 @@ Result<const Scheduler*> scheduler_of(const model::Job& job, std::span<const Sch
         if (one.name == name) return &one;
         names.emplace_back(one.name);
     }
-    return make_error(Code::InvalidArgument, "there is no scheduler {:?} for {} jobs: write {}", name,
+    return make_error(Code::InvalidArgument, "unknown scheduler {:?} for {} jobs: expected one of {}", name,
                       job.type(), join(names, ", "));
 }
 

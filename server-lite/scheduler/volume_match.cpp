@@ -102,7 +102,8 @@ std::string VolumeMatch::match_host(const Request& request, const model::Node& n
     });
     if (!volume) return "not found";
     if (volume->state() != model::kVolumeReady) return volume->state();
-    if (!model::volume_allows(*volume, spec)) return "not for " + std::string(model::access_mode_of(spec));
+    if (!model::volume_allows(*volume, spec))
+        return "does not support " + std::string(model::access_mode_of(spec));
     model::AllocVolume given;
     given.set_id(volume->id());
     given.set_path(volume->host_path());
@@ -129,14 +130,16 @@ std::string VolumeMatch::match_csi(const Request& request, const model::Node& no
     auto claim = model::csi_claim_of(*request.spec);
     claim.set_node_id(node.id());
     if (!model::csi_allows(*volume, claim.mode()))
-        return fmt::format("not for {} with {}", claim.mode().access_mode(), claim.mode().attachment_mode());
+        return fmt::format("does not support {} with {}", claim.mode().access_mode(),
+                           claim.mode().attachment_mode());
     for (const auto& other : volume->claims())
         if (other.job_id() != job_->id() && model::csi_claims_conflict(claim, other))
             return fmt::format("claimed by job {:?}", other.job_id());
     const auto& id = volume->plugin_id();
     const auto plugin = node.csi_node_plugins().find(id);
-    if (plugin == node.csi_node_plugins().end()) return fmt::format("without its plugin {:?}", id);
-    if (!plugin->second.healthy()) return fmt::format("with an unhealthy plugin {:?}", id);
+    if (plugin == node.csi_node_plugins().end())
+        return fmt::format("requires plugin {:?}, which the node lacks", id);
+    if (!plugin->second.healthy()) return fmt::format("plugin {:?} is unhealthy", id);
     const auto& info = plugin->second.node_info();
     if (!model::csi_topology_matches(*volume, info)) return "in another topology";
     std::set<std::string> mounted = {key};
@@ -145,7 +148,7 @@ std::string VolumeMatch::match_csi(const Request& request, const model::Node& no
     for (const auto& [block, given] : out)
         if (given.csi_plugin() == id) mounted.insert(pair_key(job_->namespace_(), given.id()));
     if (info.max_volumes() > 0 && std::ssize(mounted) > info.max_volumes())
-        return fmt::format("beyond the {} volumes that plugin {:?} takes", info.max_volumes(), id);
+        return fmt::format("exceeds the volume limit ({}) of plugin {:?}", info.max_volumes(), id);
     out[request.block].set_id(volume->id());
     out[request.block].set_csi_plugin(id);
     return "";

@@ -47,7 +47,7 @@ class ForeignTraffic(unittest.TestCase):
             client = Agent(server=False, servers=[leader.rpc_address], extra='region = "eu"')
             stack.push(client)
             client.start(ready=False)
-            wait_for("it is told why", lambda: 'of region \\"eu\\", the server of region \\"global\\"' in client.log())
+            wait_for("it is told why", lambda: 'in region \\"eu\\", but the server is in region \\"global\\"' in client.log())
             self.assertEqual(leader.get("/v1/nodes"), [])
 
             self.assertEqual(len(leader.cli("server", "members").stdout.splitlines()), 4)
@@ -74,7 +74,7 @@ class ForeignTraffic(unittest.TestCase):
         self.assertIn("the message is too long", said(server.serf, b"\xff\xff\xff\xff" + NOISE))
         said(server.rpc, HTTP2 + NOISE)
         said(server.rpc, b"GET / HTTP/1.1\r\n\r\n")
-        wait_for("its log says so", lambda: "begins with byte 0x47, which no agent of drover's does" in server.log())
+        wait_for("its log says so", lambda: "begins with byte 0x47, which is neither TLS nor gRPC" in server.log())
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as datagrams:
             for length in (0, 1, 5, 1400, 10_000):
                 datagrams.sendto(NOISE[:length], ("127.0.0.1", server.serf))

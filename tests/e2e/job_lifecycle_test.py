@@ -157,7 +157,7 @@ class Lifecycle(OnOneAgent):
         agent.cli("operator", "scheduler", "set-config", "-pause-eval-broker=true")
         for name in ("a", "b", "c"):
             agent.run_job(job(name, [task()]))
-        self.assertIn("it has 2", agent.cli("eval", "delete", placed, ok=False).stderr)
+        self.assertIn("has allocations (found 2)", agent.cli("eval", "delete", placed, ok=False).stderr)
         one = agent.get("/v1/job/a/evaluations")[0]["ID"]
         self.assertEqual(agent.cli("eval", "delete", one[:8]).stdout, "Successfully deleted 1 evaluation\n")
         which = f'JobID == "b" or ID == "{placed}"'
@@ -294,7 +294,7 @@ class FullNode(OnOneAgent):
     def test_a_gang_that_can_never_fit_reserves_no_capacity(self) -> None:
         self.agent.run_job(large("ring", count=2, Gang="all"))
         wait_for("it waits", lambda: "can never fit" in self.agent.cli("job", "status", "ring").stdout)
-        self.assertIn("room for 1 of its 2 allocations", self.agent.cli("job", "status", "ring").stdout)
+        self.assertIn("capacity for 1 of its 2 allocations", self.agent.cli("job", "status", "ring").stdout)
         self.agent.run_job(large("single"))
         self.agent.wait_running("single", 1)
         self.assertEqual(self.agent.allocs("ring"), [])

@@ -61,7 +61,7 @@ class Namespaces(unittest.TestCase):
 
         cli("job", "run", "-detach", first)
         wait_for("the first job", lambda: self.running("first") == 1)
-        why = 'Quota limit hit "memory of quota small: 20 MB asked for, 30 allowed, 20 used"'
+        why = 'Quota limit hit "memory of quota small: 20 MB requested, 30 allowed, 20 used"'
         self.assertIn(why, cli("job", "plan", second, ok=False).stdout)
         followed = cli("job", "run", second, ok=False)
         self.assertEqual(followed.returncode, 2)

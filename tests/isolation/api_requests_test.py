@@ -122,7 +122,7 @@ class Tokens(WithAgent):
             self.assertEqual(token["ExpirationTime"], expiry)
             self.assertEqual(self.agent.status("GET", "/v1/jobs", token=token["SecretID"]), status)
         self.assertEqual(self.upload(**dict(token, ExpirationTTL="8h0m0s"))["ExpirationTime"], expiry)
-        with self.assertRaisesRegex(ApiError, "the token would live"):
+        with self.assertRaisesRegex(ApiError, "the token's TTL is"):
             self.upload(ExpirationTime=in_hours(10**6))
 
     def test_a_secret_belongs_to_one_token(self) -> None:

@@ -75,10 +75,10 @@ TEST_F(Dispatch, MakesAJobWithItsParameters) {
 
 TEST_F(Dispatch, ReportsInvalidParameters) {
     request_.set_payload(std::string((16 << 10) + 1, 'x'));
-    EXPECT_EQ(refusal(), "the payload has 16385 bytes, at most 16384 are allowed");
+    EXPECT_EQ(refusal(), "the payload has 16385 bytes, expected at most 16384");
     request_.set_payload("");
     (*request_.mutable_meta())["speed"] = "2";
-    EXPECT_EQ(refusal(), "job \"convert\" knows no meta keys [speed], only [format input]");
+    EXPECT_EQ(refusal(), "job \"convert\": unknown metadata keys [speed] (allowed: [format input])");
     request_.clear_meta();
     EXPECT_EQ(refusal(), "Dispatch did not provide required meta keys: [input]");
     request_.set_job_id("nothing");
@@ -140,7 +140,7 @@ TEST_F(Dispatch, RejectsAScheduleThatNeverFires) {
     };
     EXPECT_NE(error().find("no year has such a day"), std::string::npos) << error();
     job.mutable_periodic()->set_specs(0, "0 0 1 1 * 2020");
-    EXPECT_NE(error().find("are over"), std::string::npos) << error();
+    EXPECT_NE(error().find("match no future time"), std::string::npos) << error();
     job.mutable_periodic()->add_specs("@daily");
     EXPECT_EQ(error(), "");
     job.mutable_periodic()->set_time_zone("Mars/Olympus");

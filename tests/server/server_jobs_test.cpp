@@ -102,7 +102,7 @@ TEST(ServerJobs, WarnOfUnmetRequirementsAndDisabledFeatures) {
     job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->set_memory_max_mb(200);
     const auto planned = ask<JobPlanResponse>(server->port(), "Job.Plan", plan);
     for (const std::string& warnings : {planned.warnings(), run(*server, job).warnings()}) {
-        EXPECT_NE(warnings.find("no node is in a datacenter of the job (us-1); there are dc1"),
+        EXPECT_NE(warnings.find("no node is in the job's datacenters (us-1); available: dc1"),
                   std::string::npos)
             << warnings;
         EXPECT_NE(warnings.find("memory_max has no effect"), std::string::npos) << warnings;

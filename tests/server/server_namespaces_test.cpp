@@ -175,7 +175,7 @@ TEST_F(ServerNamespaces, ChooseTheNodePoolsOfTheirJobs) {
     job.set_node_pool("all");
     EXPECT_EQ(
         submit(job),
-        "job \"web\": node pool \"all\" is not allowed in namespace \"team\"; allowed: each one but default");
+        "job \"web\": node pool \"all\" is not allowed in namespace \"team\"; allowed: all except default");
     team.mutable_node_pool_configuration()->add_allowed("gpu");
     EXPECT_NE(put(team), "");
 }
@@ -213,7 +213,7 @@ TEST_F(ServerNamespaces, BlockJobsThatExceedTheQuota) {
     ASSERT_EQ(allow(2), "");
     ASSERT_EQ(put(team), "");
     ASSERT_EQ(submit(job_in("team", "web", 3)), "");
-    const std::string why = "allocations of quota small: 1 asked for, 2 allowed, 2 used";
+    const std::string why = "allocations of quota small: 1 requested, 2 allowed, 2 used";
     EvalListRequest of_team;
     of_team.mutable_query()->set_namespace_("team");
     EXPECT_TRUE(eventually([&] {
@@ -269,8 +269,8 @@ TEST_F(ServerNamespaces, RejectInvalidQuotas) {
                   auto& storage = *quota.mutable_limits(0)->mutable_region_limit()->mutable_storage();
                   (*storage.mutable_map_value()->mutable_fields())["VariablesMB"].set_int_value(5);
               }),
-              "quota \"small\", region \"global\": Storage cannot be limited; CPU, Cores, MemoryMB, "
-              "MemoryMaxMB, DiskMB, Ports, StoredMB, Devices and Allocations can");
+              "quota \"small\", region \"global\": Storage cannot be limited (allowed: CPU, Cores, MemoryMB, "
+              "MemoryMaxMB, DiskMB, Ports, StoredMB, Devices, Allocations)");
     EXPECT_EQ(put_quota([](auto& quota) {  // API clients send 0 for an unset limit
                   auto& storage = *quota.mutable_limits(0)->mutable_region_limit()->mutable_storage();
                   (*storage.mutable_map_value()->mutable_fields())["VariablesMB"].set_int_value(0);

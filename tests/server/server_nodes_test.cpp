@@ -165,7 +165,8 @@ TEST(ServerNodes, RefusesAClientOfAnotherRegion) {
     request.mutable_write()->set_region("global");
     const auto refused = call_rpc<NodeHeartbeatResponse>(server->port(), "Node.Register", request);
     ASSERT_FALSE(refused);
-    EXPECT_EQ(refused.error().message(), "this client is of region \"global\", the server of region \"eu\"");
+    EXPECT_EQ(refused.error().message(),
+              "this client is in region \"global\", but the server is in region \"eu\"");
     request.mutable_write()->set_region("eu");
     EXPECT_TRUE(call_rpc<NodeHeartbeatResponse>(server->port(), "Node.Register", request));
 }

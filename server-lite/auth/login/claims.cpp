@@ -145,7 +145,7 @@ Status check_placeholders(std::string_view text, bool is_token_name) {
     });
     if (unknown.empty()) return {};
     return make_error(Code::InvalidArgument,
-                      "\"{}\": unknown placeholder ${{{}}}: ${{value.NAME}}{} is expected", text, unknown,
+                      "\"{}\": unknown placeholder ${{{}}}: expected ${{value.NAME}}{}", text, unknown,
                       is_token_name ? ", ${auth_method_name} or ${auth_method_type}" : "");
 }
 

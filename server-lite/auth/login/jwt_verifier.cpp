@@ -85,7 +85,7 @@ Result<jwt::Claims> verify_claims(const model::ACLAuthMethodConfig& config, cons
     const auto& issuers = config.bound_issuer();
     const auto issuer = string_claim(claims, "iss");
     if (!issuers.empty() && std::find(issuers.begin(), issuers.end(), issuer) == issuers.end())
-        return make_error(Code::Unauthenticated, "the token's issuer is \"{}\"; \"{}\" is expected",
+        return make_error(Code::Unauthenticated, "the token's issuer is \"{}\", expected \"{}\"",
                           issuer.substr(0, 200), join({issuers.begin(), issuers.end()}, ", "));
     return claims;
 }

@@ -46,7 +46,7 @@ Status IdentityProviders::post(std::function<void(int64_t deadline)> work) {
     {
         std::lock_guard lock(mutex_);
         if (posted_ >= kPostedMax)
-            return Error(Code::ResourceExhausted, "too many logins wait for their providers");
+            return Error(Code::ResourceExhausted, "too many logins are waiting for an identity provider");
         ++posted_;
     }
     const int64_t deadline = runtime_.mono_now() + kProviderDeadlineNs;
@@ -82,7 +82,7 @@ Result<http::Response> IdentityProviders::call(const std::function<Result<http::
             return make_error(code, "request to {} failed: {}", public_url(request.url), why);
         };
         const int64_t timeout = std::min(kProviderTimeoutNs, deadline - runtime_.mono_now());
-        if (timeout <= 0) return failed(Code::Aborted, "the login ran out of time" + earlier);
+        if (timeout <= 0) return failed(Code::Aborted, "the login timed out" + earlier);
         auto response = client.call(request, timeout, kDocumentBytesMax);
         if (response && response->status == 200) return response;
         const Error error = response ? http::service_error(request, *response) : response.error();

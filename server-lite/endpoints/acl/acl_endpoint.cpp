@@ -43,7 +43,7 @@ void bootstrap(Replica& replica, const cluster::AccessBootstrapRequest& r,
     if (const auto text = reset.empty() ? Result<std::string>("") : read_file(reset, 64);
         text && !text->empty()) {
         const auto index = parse_uint(trim(*text));
-        if (!index) return done(invalid(fmt::format("{}: a number is expected", reset)));
+        if (!index) return done(invalid(fmt::format("{}: expected a Raft index", reset)));
         change.set_reset_index(*index);
     }
     auto& token = *change.add_tokens();
@@ -69,11 +69,11 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
     const bool is_new = token.accessor_id().empty() || (!before && !token.secret_id().empty());
     if (!is_new && !before) return invalid("cannot find token " + token.accessor_id());
     if (token.name().size() > kTokenNameMax)
-        return invalid(fmt::format("the name has {} bytes: at most {} are expected", token.name().size(),
-                                   kTokenNameMax));
+        return invalid(
+            fmt::format("the name has {} bytes, expected at most {}", token.name().size(), kTokenNameMax));
     const bool management = token.type() == "management";
     if (!management && token.type() != "client")
-        return invalid(fmt::format("token type \"{}\": client or management is expected", token.type()));
+        return invalid(fmt::format("invalid token type \"{}\": expected client or management", token.type()));
     const bool limited = token.policies_size() + token.roles_size() > 0;
     if (management && limited) return invalid("a management token cannot have policies or roles");
     if (!management && !limited) return invalid("a client token needs a policy or a role");
@@ -95,7 +95,7 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
                               token.expiration_ttl() == before->expiration_time() - before->create_time();
         if ((uses_ttl && !same_ttl) ||
             (token.expiration_time() != 0 && token.expiration_time() != before->expiration_time()))
-            return invalid("a token's time of expiry cannot be changed");
+            return invalid("a token's expiration time cannot be changed");
         token.set_expiration_time(before->expiration_time());
         token.set_expiration_ttl(before->expiration_ttl());
         token.set_create_time(before->create_time());
@@ -117,7 +117,7 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
     const auto shortest = limits.token_min_expiration_ttl(), longest = limits.token_max_expiration_ttl();
     if (const auto life = token.expiration_time() - now;
         token.expiration_time() != 0 && ((life < shortest && !is_copy) || life > longest))
-        return invalid(fmt::format("the token would live {}: {} to {} are expected", format_duration(life),
+        return invalid(fmt::format("the token's TTL is {}, expected {} to {}", format_duration(life),
                                    format_duration(shortest), format_duration(longest)));
     return {};
 }
@@ -151,8 +151,8 @@ void put_policy(Replica& replica, const cluster::PutPolicyRequest& r, Reply<clus
     if (status) status = check_description(policy.description());
     if (status && policy.has_job_acl()) status = check_attached(policy.job_acl());
     if (policy.job_acls_size() > kAttachedMax)
-        status = invalid(fmt::format("JobACLs: {} are given, at most {} are expected", policy.job_acls_size(),
-                                     kAttachedMax));
+        status = invalid(
+            fmt::format("JobACLs has {} entries, expected at most {}", policy.job_acls_size(), kAttachedMax));
     for (const auto& job : policy.job_acls())
         if (status) status = check_attached(job);
     if (!status) return done(std::move(status).error());

@@ -32,7 +32,7 @@ Status check_algorithms(const model::ACLAuthMethodConfig& config) {
     for (const auto& name : config.signing_algs())
         if (std::ranges::find(known, name) == known.end())
             return invalid(
-                fmt::format("SigningAlgs: \"{}\": one of {} is expected", name, join(known, ", ")));
+                fmt::format("SigningAlgs: found \"{}\", expected one of {}", name, join(known, ", ")));
     return {};
 }
 
@@ -61,8 +61,7 @@ Status check_config(const std::string& type, const model::ACLAuthMethodConfig& c
     if (type == "JWT") {
         const int ways = !pems.empty() + !config.jwks_url().empty() + !config.oidc_discovery_url().empty();
         if (ways != 1)
-            return invalid(
-                "Config: exactly one of JWTValidationPubKeys, JWKSURL and OIDCDiscoveryURL is expected");
+            return invalid("Config: set exactly one of JWTValidationPubKeys, JWKSURL and OIDCDiscoveryURL");
         if (pems.empty()) return {};
         const auto keys = jwt::PublicKeys::from_pem({pems.begin(), pems.end()});
         return keys ? Status() : Status(invalid("JWTValidationPubKeys: " + keys.error().message()));
@@ -110,14 +109,14 @@ Status complete_method(const Replica& replica, const State& state, model::ACLAut
     const auto before = state.auth_methods.get(method.name());
     if (before) keep_omitted_fields(*before, method);
     if (method.type() != "OIDC" && method.type() != "JWT")
-        return invalid(fmt::format("auth method type \"{}\": OIDC or JWT is expected", method.type()));
+        return invalid(fmt::format("invalid auth method type \"{}\": expected OIDC or JWT", method.type()));
     if (method.token_locality() != "local" && method.token_locality() != "global")
         return invalid(
-            fmt::format("token locality \"{}\": local or global is expected", method.token_locality()));
+            fmt::format("invalid token locality \"{}\": expected local or global", method.token_locality()));
     const auto& limits = replica.options.config->acl();
     const auto shortest = limits.token_min_expiration_ttl(), longest = limits.token_max_expiration_ttl();
     if (method.max_token_ttl() < shortest || method.max_token_ttl() > longest)
-        return invalid(fmt::format("MaxTokenTTL {}: {} to {} are expected",
+        return invalid(fmt::format("MaxTokenTTL is {}, expected {} to {}",
                                    format_duration(method.max_token_ttl()), format_duration(shortest),
                                    format_duration(longest)));
     if (method.token_name_format().empty()) method.set_token_name_format(std::string(kNameFormat));
@@ -174,9 +173,9 @@ Status complete_rule(const Replica& replica, const State& state, model::ACLBindi
                    : Status(invalid("BindName must be empty when BindType is \"management\""));
     if (rule.bind_type() != "role" && rule.bind_type() != "policy")
         return invalid(
-            fmt::format("BindType \"{}\": role, policy or management is expected", rule.bind_type()));
+            fmt::format("invalid BindType \"{}\": expected role, policy or management", rule.bind_type()));
     if (rule.bind_name().empty())
-        return invalid(fmt::format("BindName is missing: the name of a {}", rule.bind_type()));
+        return invalid(fmt::format("BindName is missing: expected the name of a {}", rule.bind_type()));
     return check_placeholders(rule.bind_name(), false);
 }
 
@@ -251,7 +250,7 @@ Status check_redirect(const model::ACLAuthMethod& method, const std::string& uri
         return invalid(
             fmt::format("RedirectURI \"{}\" is not among the AllowedRedirectURIs of auth method \"{}\"", uri,
                         method.name()));
-    return nonce.empty() || nonce.size() > 256 ? Status(invalid("ClientNonce: 1 to 256 bytes are expected"))
+    return nonce.empty() || nonce.size() > 256 ? Status(invalid("ClientNonce: expected 1 to 256 bytes"))
                                                : Status();
 }
 
@@ -282,7 +281,7 @@ void complete_oidc(Replica& replica, Keyring& keyring, IdentityProviders& provid
     if (!method) return done(method.error());
     if (auto good = check_redirect(**method, r.redirect_uri(), r.client_nonce()); !good)
         return done(std::move(good).error());
-    if (r.code().empty() || r.state().empty()) return done(invalid("Code and State are needed"));
+    if (r.code().empty() || r.state().empty()) return done(invalid("Code and State are required"));
     const auto complete = [&replica, &keyring, &providers, method = *method, r,
                            done](const std::optional<jwt::SigningKey>& cluster_key) {
         oidc_complete(replica.runtime, keyring, providers, method, r, cluster_key,

@@ -118,7 +118,8 @@ void set_alloc_health(Replica& replica, const cluster::DeploymentAllocHealthRequ
                                "can't set the health of allocations: the deployment is {}",
                                deployment->status()));
     if (r.healthy().empty() && r.unhealthy().empty())
-        return done(make_error(Code::InvalidArgument, "no healthy or unhealthy allocation ID is given"));
+        return done(
+            make_error(Code::InvalidArgument, "specify at least one healthy or unhealthy allocation ID"));
     cmd::DeploymentUpdate update;
     if (!r.unhealthy().empty())
         update = failure_of(replica, *state, *deployment, "Failed due to unhealthy allocations");

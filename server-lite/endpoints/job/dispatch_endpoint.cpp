@@ -77,9 +77,9 @@ Status check_parameters(const Job& job, const JobDispatchRequest& request) {
         return make_error(Code::InvalidArgument, "job \"{}\" requires a payload, and none was given",
                           job.id());
     if (bytes > 0 && config.payload() == "forbidden")
-        return make_error(Code::InvalidArgument, "job \"{}\" takes no payload", job.id());
+        return make_error(Code::InvalidArgument, "job \"{}\" does not accept a payload", job.id());
     if (bytes > kPayloadBytesMax)
-        return make_error(Code::InvalidArgument, "the payload has {} bytes, at most {} are allowed", bytes,
+        return make_error(Code::InvalidArgument, "the payload has {} bytes, expected at most {}", bytes,
                           kPayloadBytesMax);
     DROVER_CHECK(model::check_bytes("the idempotency token", request.idempotency_token().size(),
                                     model::kNameBytesMax));
@@ -96,8 +96,8 @@ Status check_parameters(const Job& job, const JobDispatchRequest& request) {
         if (!known.contains(key)) unknown.push_back(key);
     std::sort(unknown.begin(), unknown.end());
     if (!unknown.empty())
-        return make_error(Code::InvalidArgument, "job \"{}\" knows no meta keys [{}], only [{}]", job.id(),
-                          join(unknown, " "), join({known.begin(), known.end()}, " "));
+        return make_error(Code::InvalidArgument, "job \"{}\": unknown metadata keys [{}] (allowed: [{}])",
+                          job.id(), join(unknown, " "), join({known.begin(), known.end()}, " "));
     if (!missing.empty())
         return make_error(Code::InvalidArgument, "Dispatch did not provide required meta keys: [{}]",
                           join(missing, " "));
@@ -108,15 +108,16 @@ Result<cmd::JobLaunch> launch_of(const Replica& replica, const Job& parent,
                                  const JobDispatchRequest& request) {
     const int64_t most = replica.config.job_max_priority();
     if (request.priority() < 0 || request.priority() > most)
-        return make_error(Code::InvalidArgument, "priority {} is out of range: 1 to {} are allowed",
+        return make_error(Code::InvalidArgument, "priority {} is out of range: expected 1 to {}",
                           request.priority(), most);
     const auto& prefix = request.id_prefix_template();
     constexpr size_t kPrefixBytesMax = 128;
     if (prefix.size() > kPrefixBytesMax ||
         prefix.find_first_of(std::string_view(" /\0", 3)) != std::string::npos)
-        return make_error(Code::InvalidArgument,
-                          "id prefix \"{}\": at most {} characters without spaces and slashes are expected",
-                          prefix, kPrefixBytesMax);
+        return make_error(
+            Code::InvalidArgument,
+            "invalid ID prefix \"{}\": expected at most {} characters, without spaces or slashes", prefix,
+            kPrefixBytesMax);
     cmd::JobLaunch launch;
     auto& child = *launch.mutable_child();
     child = parent;

@@ -37,9 +37,9 @@ std::vector<std::string> DriverConfigs::validate(const State& state, const model
             for (const auto& schema : driver_schemas->second)
                 if ((accepted = options_.check_config(schema, task.config(), own))) break;
             if (!accepted)
-                out.push_back(
-                    fmt::format("task {:?} of group {:?}: driver {:?} does not take its config:\n{}",
-                                task.name(), group.name(), task.driver(), accepted.error().message()));
+                out.push_back(fmt::format("task {:?} of group {:?}: invalid config for driver {:?}:\n{}",
+                                          task.name(), group.name(), task.driver(),
+                                          accepted.error().message()));
         }
     return out;
 }

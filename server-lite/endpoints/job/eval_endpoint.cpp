@@ -93,9 +93,9 @@ constexpr int kEvalsDeletedAtOnce = 10'000;
 // Allocations are collected through their evaluation, so it has to stay as long as they do.
 Result<std::vector<std::string>> evals_to_delete(const cluster::EvalDeleteRequest& r, const State& s) {
     if (r.eval_ids().empty() == r.filter().empty())
-        return make_error(Code::InvalidArgument, "either EvalIDs or a Filter is expected");
+        return make_error(Code::InvalidArgument, "set either EvalIDs or Filter");
     if (r.eval_ids_size() > kEvalsDeletedAtOnce)
-        return make_error(Code::InvalidArgument, "{} evaluations are named, {} at most may be: use a filter",
+        return make_error(Code::InvalidArgument, "found {} evaluation IDs, expected at most {}: use a filter",
                           r.eval_ids_size(), kEvalsDeletedAtOnce);
     if (!s.config().pause_eval_broker())
         return make_error(Code::FailedPrecondition,
@@ -106,7 +106,8 @@ Result<std::vector<std::string>> evals_to_delete(const cluster::EvalDeleteReques
         if (!s.eval(id)) return make_error(Code::NotFound, "eval not found: {:?}", id);
         if (const size_t allocs = s.eval_allocs(id).size(); allocs > 0)
             return make_error(Code::FailedPrecondition,
-                              "evaluation {} stays as long as its allocations do: it has {}", id, allocs);
+                              "evaluation {} cannot be deleted while it has allocations (found {})", id,
+                              allocs);
         ids.push_back(id);
     }
     if (r.filter().empty()) return ids;

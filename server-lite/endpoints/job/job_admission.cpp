@@ -86,8 +86,7 @@ Status may_follow(const Job& existing, const Job& job) {
     if (existing.type() != job.type())
         return make_error(
             Code::InvalidArgument,
-            "job \"{}\" is of type \"{}\" and cannot become one of type \"{}\": purge it first, or take "
-            "another ID",
+            "job \"{}\" cannot change its type from \"{}\" to \"{}\": purge it first, or use another ID",
             job.id(), existing.type(), job.type());
     if (existing.stop()) return {};
     if (model::is_periodic(existing) != model::is_periodic(job))
@@ -106,7 +105,7 @@ Status admit_schedule(Runtime& runtime, const Job& job) {
     DROVER_TRY(const auto due, model::next_launch(job.periodic(), runtime.unix_now()));
     if (due != 0) return {};
     return make_error(Code::InvalidArgument,
-                      "the job would never run: all times that its crons name are over");
+                      "the job would never run: its cron expressions match no future time");
 }
 
 Status may_mount(TokenResolver& resolver, const State& state, const std::string& token, const Job& job) {
@@ -159,8 +158,9 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     // "global" is also what Nomad's clients write into jobs that name no region.
     if (job.region().empty() || job.region() == "global") job.set_region(replica.region);
     if (job.region() != replica.region)
-        return make_error(Code::InvalidArgument, "job \"{}\" is of region \"{}\", this is region \"{}\"",
-                          job.id(), job.region(), replica.region);
+        return make_error(Code::InvalidArgument,
+                          "job \"{}\" is for region \"{}\", but this server is in region \"{}\"", job.id(),
+                          job.region(), replica.region);
     auto notes = model::job_warnings(job);
     add_exposed_identities(*replica.options.config, job);
     model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
@@ -171,8 +171,8 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
     if (job.id().size() > kJobIdBytesMax)
-        return make_error(Code::InvalidArgument, "job ID has {} bytes, at most {} are allowed",
-                          job.id().size(), kJobIdBytesMax);
+        return make_error(Code::InvalidArgument, "job ID has {} bytes, expected at most {}", job.id().size(),
+                          kJobIdBytesMax);
     if (job.id().find('\0') != std::string::npos)
         return make_error(Code::InvalidArgument, "job ID contains a null character");
     DROVER_CHECK(model::validate(job, {replica.config.job_max_priority(), replica.config.job_max_count()}));

@@ -37,7 +37,7 @@ Result<cmd::Command> tag_command(const State& state, const cluster::JobTagReques
     // A tag must not be numeric, because `job revert` treats a number as a version.
     if (name.size() > kTagBytesMax || name.find_first_not_of("0123456789") == std::string::npos)
         return make_error(Code::InvalidArgument,
-                          "the tag is {:?}: a name of at most {} bytes is expected, not a number", name,
+                          "the tag is {:?}: expected a name of at most {} bytes that is not a number", name,
                           kTagBytesMax);
     DROVER_CHECK(check_description(request.description()));
     const auto job = state.job(mark.namespace_(), request.job_id());

@@ -98,17 +98,17 @@ void node_register(Replica& replica, TokenResolver& resolver, const DutyRef<Hear
     // Its allocations would not be in this cluster's list, so the client would end them and remove their
     // data.
     if (!from_nomad && !r.cluster_id().empty() && r.cluster_id() != state->cluster_id)
-        return done(make_error(
-            Code::FailedPrecondition,
-            "this node runs allocations of cluster {}, the server is of cluster {}: is its state "
-            "lost, or its address wrong? To give the allocations up, remove client/cluster-id from "
-            "the node's data_dir and restart its agent",
-            r.cluster_id(), state->cluster_id));
+        return done(
+            make_error(Code::FailedPrecondition,
+                       "this node runs allocations of cluster {}, but the server belongs to cluster {}: "
+                       "check the server address, and whether the servers lost their state. To discard the "
+                       "allocations, remove client/cluster-id from the node's data_dir and restart its agent",
+                       r.cluster_id(), state->cluster_id));
     const auto existing = state->node(node.id());
     const std::string& region = r.write().region();
     if (!existing && !region.empty() && region != replica.region)  // one that is known keeps its allocations
         return done(make_error(Code::FailedPrecondition,
-                               "this client is of region \"{}\", the server of region \"{}\"", region,
+                               "this client is in region \"{}\", but the server is in region \"{}\"", region,
                                replica.region));
     if (existing && !check_secret(*existing, node.secret_id()))
         return done(

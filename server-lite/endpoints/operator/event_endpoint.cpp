@@ -94,11 +94,10 @@ class Subscription {
             const auto colon = text.find(':');
             const auto topic = text.substr(0, colon);
             if (topic != "*" && !known(topic))
-                return make_error(
-                    Code::InvalidArgument,
-                    "topic \"{}\": Job, Allocation, another kind of object or \"*\" is expected, with "
-                    "\":ID\" for one of them",
-                    text);
+                return make_error(Code::InvalidArgument,
+                                  "invalid topic \"{}\": expected an object type such as Job or Allocation, "
+                                  "or \"*\", optionally followed by \":ID\"",
+                                  text);
             // A key can contain colons, as job IDs do, but a leading one is a repeated separator.
             const auto key = colon == std::string::npos ? "*" : text.substr(colon + 1);
             if (key.starts_with(':'))
@@ -217,11 +216,10 @@ Result<uint64_t> list_events(const Replica& replica, TokenResolver& resolver,
     const auto part = history.after(from, kEntriesScannedMax);
     if (part.lost > from) {
         if (r.resume())
-            return make_error(
-                Code::OutOfRange,
-                "subscription closed by server, client should resubscribe: it has seen what happened up to "
-                "index {}, and only what came after {} is still known",
-                from, part.lost);
+            return make_error(Code::OutOfRange,
+                              "subscription closed by server, client should resubscribe: it has received "
+                              "events up to index {}, but only those after index {} are still buffered",
+                              from, part.lost);
         from = part.lost;
     }
     const Redactor redactor(resolver, state, r.query().auth_token());

@@ -53,9 +53,8 @@ Status check_supported_limits(const google::protobuf::Message& limits, std::stri
         if (field->message_type() == model::Value::descriptor() &&
             is_set(static_cast<const model::Value&>(limits.GetReflection()->GetMessage(limits, field))))
             return make_error(Code::InvalidArgument,
-                              "{}: {} cannot be limited; CPU, Cores, MemoryMB, MemoryMaxMB, DiskMB, Ports, "
-                              "StoredMB, Devices and "
-                              "Allocations can",
+                              "{}: {} cannot be limited (allowed: CPU, Cores, MemoryMB, MemoryMaxMB, DiskMB, "
+                              "Ports, StoredMB, Devices, Allocations)",
                               where, field->json_name());
     return {};
 }
@@ -69,7 +68,7 @@ Status admit_quota_resources(model::QuotaResources& resources, std::string_view 
         if (!device.constraints().empty() || !device.affinities().empty())
             return make_error(
                 Code::InvalidArgument,
-                "{}: device \"{}\" has constraints or affinities; a name and a count are expected", where,
+                "{}: device \"{}\" has constraints or affinities; expected only a name and a count", where,
                 device.name());
     }
     return {};
@@ -83,7 +82,7 @@ Status admit_guarantee(model::QuotaLimit& limit, std::string_view where) {
         return make_error(Code::InvalidArgument, "{}: only cpu, cores, memory and devices can be guaranteed",
                           where);
     if (guaranteed.devices_size() > kLimitsMax)
-        return make_error(Code::InvalidArgument, "{}: it has {} devices, at most {} are allowed", where,
+        return make_error(Code::InvalidArgument, "{}: it has {} devices, expected at most {}", where,
                           guaranteed.devices_size(), kLimitsMax);
     const auto ceilings = dimensions_of(limit.region_limit());
     for (const auto& one : dimensions_of(guaranteed)) {
@@ -132,13 +131,13 @@ Status admit_namespace(const State& state, model::Namespace& one) {
     if (one.runs().ByteSizeLong() == 0) one.clear_runs();
     const auto& pools = one.node_pool_configuration();
     if (!pools.allowed().empty() && !pools.denied().empty())
-        return refuse("node pools are either allowed or denied: one of the two lists must be empty");
+        return refuse("set either allowed or denied node pools, not both");
     if (matches_any_glob(pools.denied(), pools.default_())) return refuse("its default node pool is denied");
     if (one.has_vault_configuration() || one.has_consul_configuration())
         return refuse("VaultConfiguration and ConsulConfiguration are not supported: remove them");
     if (one.ByteSizeLong() > kNamespaceBytesMax)
         return refuse(
-            fmt::format("it has {} bytes, at most {} are allowed", one.ByteSizeLong(), kNamespaceBytesMax));
+            fmt::format("it has {} bytes, expected at most {}", one.ByteSizeLong(), kNamespaceBytesMax));
     return {};
 }
 
@@ -146,7 +145,7 @@ Status admit_quota(model::QuotaSpec& quota) {
     DROVER_CHECK(check_name("quota", quota.name()));
     DROVER_CHECK(check_description(quota.description()));
     if (quota.limits_size() > kLimitsMax)
-        return make_error(Code::InvalidArgument, "quota \"{}\" has {} limits, at most {} are allowed",
+        return make_error(Code::InvalidArgument, "quota \"{}\" has {} limits, expected at most {}",
                           quota.name(), quota.limits_size(), kLimitsMax);
     std::set<std::string> regions;
     for (auto& limit : *quota.mutable_limits()) {
@@ -154,7 +153,7 @@ Status admit_quota(model::QuotaSpec& quota) {
             return make_error(Code::InvalidArgument, "quota \"{}\": a limit has no region", quota.name());
         const auto where = fmt::format("quota \"{}\", region \"{}\"", quota.name(), limit.region());
         if (!regions.insert(limit.region()).second)
-            return make_error(Code::InvalidArgument, "{}: it has two limits, one is expected", where);
+            return make_error(Code::InvalidArgument, "{}: found two limits, expected one", where);
         DROVER_CHECK(check_supported_limits(limit, where));
         DROVER_CHECK(admit_quota_resources(*limit.mutable_region_limit(), where));
         if (limit.has_guaranteed()) DROVER_CHECK(admit_guarantee(limit, where + ", guaranteed"));

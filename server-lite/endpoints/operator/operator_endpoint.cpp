@@ -84,10 +84,10 @@ void transfer_leadership(Replica& replica, const Membership& membership,
 Status check(const model::AutopilotConfiguration& config) {
     if (config.last_contact_threshold() <= 0)
         return make_error(Code::InvalidArgument,
-                          "LastContactThreshold: found {}, a duration above 0 is expected",
+                          "LastContactThreshold: found {}, expected a positive duration",
                           format_duration(config.last_contact_threshold()));
     if (config.server_stabilization_time() < 0)
-        return make_error(Code::InvalidArgument, "ServerStabilizationTime: found {}, a duration is expected",
+        return make_error(Code::InvalidArgument, "ServerStabilizationTime: found {}, expected a duration",
                           format_duration(config.server_stabilization_time()));
     return {};
 }

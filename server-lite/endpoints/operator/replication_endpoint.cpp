@@ -41,7 +41,7 @@ Status fill_replication(const TokenResolver& resolver, const cluster::ListReques
 Status check_federated_replication(const Replica& replica) {
     if (stored_federation(*replica.store.snapshot()).authoritative_region() != replica.region)
         return Error(Code::PermissionDenied,
-                     "this region has admitted no other: run `drover cluster federate`");
+                     "this region is not federated with any other: run `drover cluster federate`");
     if (replica.options.tls->accepts_plaintext() || !replica.options.tls->checks_names())
         return Error(
             Code::PermissionDenied,

@@ -23,7 +23,7 @@ Status check_path(std::string_view path) {
     if (path.empty() || path.size() > kPathBytesMax || !std::all_of(path.begin(), path.end(), fits_path))
         return make_error(
             Code::InvalidArgument,
-            "invalid path {:?}: 1 to {} letters, digits, \"-\", \"_\", \"~\" and \"/\" are expected", path,
+            "invalid path {:?}: expected 1 to {} letters, digits, \"-\", \"_\", \"~\" and \"/\"", path,
             kPathBytesMax);
     if (path != "nomad" && !path.starts_with("nomad/")) return {};
     // Paths under "nomad/" are reserved.
@@ -33,7 +33,7 @@ Status check_path(std::string_view path) {
                               path.find('/', kTemplates.size()) == std::string_view::npos;
     if (of_jobs || of_templates) return {};
     return make_error(Code::InvalidArgument,
-                      "invalid path {:?}: under \"nomad\", only \"nomad/jobs\", all below it and "
+                      "invalid path {:?}: under \"nomad\", only \"nomad/jobs\", paths below it and "
                       "\"nomad/job-templates/NAME\" can be written",
                       path);
 }
@@ -45,17 +45,15 @@ Status check_items(const model::Variable& variable) {
         bytes += key.size() + value.size();
     }
     if (bytes <= kItemsBytesMax) return {};
-    return make_error(Code::InvalidArgument,
-                      "the items have {} bytes, names and values together: at most {} are allowed", bytes,
-                      kItemsBytesMax);
+    return make_error(Code::InvalidArgument, "the items' names and values have {} bytes, expected at most {}",
+                      bytes, kItemsBytesMax);
 }
 
 Result<int64_t> lock_time(std::string_view what, int64_t requested) {
     if (requested == 0) return kLockDefault;
     if (requested >= kLockMin && requested <= kLockMax) return requested;
-    return make_error(Code::InvalidArgument,
-                      "the lock's {} is {} seconds: 10 seconds to 24 hours are expected", what,
-                      static_cast<double>(requested) / static_cast<double>(kSecond));
+    return make_error(Code::InvalidArgument, "the lock's {} is {} seconds, expected 10 seconds to 24 hours",
+                      what, static_cast<double>(requested) / static_cast<double>(kSecond));
 }
 
 }  // namespace
@@ -73,8 +71,7 @@ Status admit_variable(const State& state, VariableWriteRequest& request) {
     switch (request.action()) {
         case VariableWriteRequest::PUT:
             if (variable.items().empty())
-                return make_error(Code::InvalidArgument,
-                                  "the variable has no items: at least one is expected");
+                return make_error(Code::InvalidArgument, "the variable has no items: expected at least one");
             return {};
         case VariableWriteRequest::LOCK: {
             auto& lock = *variable.mutable_lock();

@@ -216,7 +216,7 @@ Status list(const cluster::ListRequest& r, const State& s, const ListFilter& sco
     const auto dot = query.next_token().find('.');
     if (!query.next_token().empty() && dot == std::string::npos)
         return make_error(Code::InvalidArgument,
-                          "next_token \"{}\": the X-Nomad-NextToken of the page before is expected",
+                          "next_token \"{}\": expected the X-Nomad-NextToken of the previous page",
                           query.next_token());
     const auto next = query.next_token().empty()
                           ? ""

@@ -186,7 +186,7 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
     copy.start();
     const auto found_out = [](Writer& server) {
         const auto read = read_index(*server.log);
-        return !read && has(read.error().message(), "has the id of this one");
+        return !read && has(read.error().message(), "has the same ID as this one");
     };
     ASSERT_TRUE(eventually([&] { return found_out(b) || found_out(copy); }));
     auto& other = found_out(b) ? copy : b;

@@ -113,7 +113,7 @@ void EtcdLog::handle_error(const Error& why) {
         log::error(kEtcdComponent, "the log has failed: this server is out of service until it is restarted",
                    {{"error", why.message()}});
         thread_.fail(make_error(Code::Unavailable,
-                                "the server's log failed and takes no writes until a restart: {}",
+                                "the server's log failed and accepts no writes until a restart: {}",
                                 why.message()));
         end_watch();
         end_term(Error(Code::Internal, why.message()));  // pending proposals may still have been stored
@@ -167,11 +167,10 @@ Status EtcdLog::register_server() {
 // Returns the error for two servers with the same ID. The error is fatal for this server, which noticed the
 // duplicate; the other server continues.
 Error EtcdLog::duplicate_id_error(const Registration& other) const {
-    return make_error(
-        Code::DataLoss,
-        "another server at {} has the id of this one ({}): one of their data directories is a copy. "
-        "Delete {} on one of them",
-        other.peer.address, self_.id, identity_file(options_.dir));
+    return make_error(Code::DataLoss,
+                      "another server at {} has the same ID as this one ({}): one of their data directories "
+                      "is a copy. Delete {} on one of them",
+                      other.peer.address, self_.id, identity_file(options_.dir));
 }
 
 EtcdLog::Registration EtcdLog::held(const rpc::KeyValue& key) {
@@ -196,7 +195,7 @@ void EtcdLog::propose(std::string command, uint64_t term, Done done) {
     auto shared = std::make_shared<std::string>(std::move(command));
     const auto leads = [term](uint64_t now) -> Status {
         if (now != 0 && (term == 0 || term == now)) return {};
-        return make_error(Code::Unavailable, "this server does not lead{}",
+        return make_error(Code::Unavailable, "this server is not the leader{}",
                           term == 0 ? "" : fmt::format(" in term {}", term));
     };
     if (auto led = leads(accepting_term_); !led) return done(std::move(led).error());

@@ -191,20 +191,21 @@ void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results)
 // Transfers leadership by attaching the leader key to the target server's lease, in one transaction. If the
 // target is dead, its lease soon expires and frees the key.
 void EtcdLog::start_transfer(const std::string& id, Done done) {
-    if (leading_ == 0) return done(Error(Code::Unavailable, "this server does not lead"));
+    if (leading_ == 0) return done(Error(Code::Unavailable, "this server is not the leader"));
     if (id == self_.id) return done(index_);
     const auto to = std::find_if(servers_.begin(), servers_.end(), [&](const auto& server) {
         return server.first != self_.id && (id.empty() || server.first == id);
     });
     if (to == servers_.end())
-        return done(make_error(Code::FailedPrecondition, "there is no other server that could lead{}{}",
+        return done(make_error(Code::FailedPrecondition,
+                               "there is no other server that could become the leader{}{}",
                                id.empty() ? "" : ": ", id));
     rpc::TxnRequest txn;
     *txn.add_compare() = unchanged(keys_.leader(), fence_);
     put(txn, keys_.leader(), value_of(to->second), to->second.lease);
     const auto given = client_->call(txn);
     if (!given) return done(Error(Code::Unavailable, given.error().message()));
-    if (!given->succeeded()) return done(Error(Code::Unavailable, "another server leads already"));
+    if (!given->succeeded()) return done(Error(Code::Unavailable, "another server is already the leader"));
     leader_ = to->second;
     leader_->revision = leader_revision_ = given->header().revision();
     transfer_ = {to->first, leading_, std::move(done)};
@@ -215,7 +216,8 @@ void EtcdLog::answer_transfer(uint64_t term) {
     if (!transfer_ || term <= transfer_->term) return;
     const auto over = *std::exchange(transfer_, std::nullopt);
     if (leader_ && leader_->peer.id == over.to) return over.done(index_);
-    over.done(make_error(Code::Unavailable, "{} did not take over; another server leads now", over.to));
+    over.done(
+        make_error(Code::Unavailable, "{} did not take over; another server is now the leader", over.to));
 }
 
 void EtcdLog::maybe_snapshot() {

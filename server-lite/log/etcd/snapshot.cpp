@@ -37,7 +37,7 @@ class PieceWriter final : public io::CopyingOutputStream {
         put(txn, keys_.piece(snapshot_.folder(), snapshot_.pieces()), std::move(piece_));
         DROVER_TRY(const auto done, client_.call(txn));
         if (!done.succeeded())
-            return Error(Code::Cancelled, "another server leads, or has bootstrapped the cluster");
+            return Error(Code::Cancelled, "another server is the leader, or has bootstrapped the cluster");
         snapshot_.set_pieces(snapshot_.pieces() + 1);
         return {};
     }
@@ -74,7 +74,7 @@ class PieceReader final : public io::CopyingInputStream {
         range.set_revision(revision_);
         DROVER_TRY(auto found, client_.call(range));
         if (found.kvs_size() != 1 || found.kvs(0).value().empty())
-            return make_error(Code::DataLoss, "a snapshot in etcd has no piece {}", range.key());
+            return make_error(Code::DataLoss, "a snapshot in etcd is missing chunk {}", range.key());
         piece_ = std::move(*found.mutable_kvs(0)->mutable_value());
         at_ = 0;
         ++next_;

@@ -73,15 +73,15 @@ Result<uint64_t> RaftCore::change_members(Members members) {
     if (commit_ < term_start_)
         return make_error(Code::Unavailable, "the new leader has not committed an entry of its term yet");
     if (log_.members_index() > commit_)
-        return make_error(Code::Unavailable, "another change of the members is under way");
+        return make_error(Code::Unavailable, "another membership change is in progress");
     std::sort(members.begin(), members.end(), [](const auto& a, const auto& b) { return a.id < b.id; });
     if (std::adjacent_find(members.begin(), members.end(),
                            [](const auto& a, const auto& b) { return a.id == b.id; }) != members.end())
-        return make_error(Code::InvalidArgument, "a server is named twice");
+        return make_error(Code::InvalidArgument, "a server is listed twice");
     if (std::none_of(members.begin(), members.end(), [](const auto& m) { return m.voter; }))
         return make_error(Code::InvalidArgument, "a cluster needs at least one voter");
     if (voters_not_in(members, log_.members()) + voters_not_in(log_.members(), members) > 1)
-        return make_error(Code::InvalidArgument, "voters change one at a time");
+        return make_error(Code::InvalidArgument, "only one voter can change at a time");
     const auto index = append({0, 0, LogEntry::Kind::Members, nullptr, std::move(members)});
     sync_followers();
     return index;
@@ -90,7 +90,7 @@ Result<uint64_t> RaftCore::change_members(Members members) {
 Status RaftCore::transfer(ServerId to) {
     if (role_ != Role::Leader) return make_error(Code::Unavailable, "this server is not the leader");
     if (!transfer_to_.empty())
-        return make_error(Code::Unavailable, "leadership is being transferred already");
+        return make_error(Code::Unavailable, "leadership is already being transferred");
     if (to == options_.id) return {};
     const auto& members = log_.members();
     if (to.empty())

@@ -151,7 +151,7 @@ TEST(LogFiles, ValidatesRecordLengths) {
     const uint32_t crc = crc32(std::string_view(bytes).substr(0, bytes.size() - 16));
     for (size_t i = 0; i < 4; ++i) bytes[bytes.size() - 4 + i] = static_cast<char>(crc >> (8 * i));
     ASSERT_TRUE(write_file(path, bytes));
-    EXPECT_NE(open_error(dir.path).find("a record is cut short"), std::string::npos) << open_error(dir.path);
+    EXPECT_NE(open_error(dir.path).find("a record is truncated"), std::string::npos) << open_error(dir.path);
 }
 
 TEST(LogFiles, RetriesAFailedSnapshotAtTheNextThreshold) {

@@ -19,7 +19,7 @@ void RaftLog::propose(std::string command, uint64_t term, Done done) {
     auto shared = std::make_shared<std::string>(std::move(command));
     thread_.request(std::move(done), [this, shared, term](Done answer) {
         if (leading_ == 0 || (term != 0 && term != leading_) || core_->role() != Role::Leader)
-            return answer(make_error(Code::Unavailable, "this server does not lead{}",
+            return answer(make_error(Code::Unavailable, "this server is not the leader{}",
                                      term == 0 ? "" : fmt::format(" in term {}", term)));
         if (todo_) work();  // retry the write that found the disk full
         if (const auto& why = thread_.failure()) return answer(*why);
@@ -45,14 +45,14 @@ void RaftLog::barrier(Done done) {
 void RaftLog::bootstrap(std::vector<Peer> peers, Done done) {
     thread_.request(std::move(done), [this, peers = std::move(peers)](Done answer) {
         if (core_->log().last_index() > 0)
-            return answer(Error(Code::FailedPrecondition, "this server's log has members already"));
+            return answer(Error(Code::FailedPrecondition, "this server's log already has members"));
         if (auto created = bootstrap_log(peers); !created) return answer(std::move(created).error());
         answer(uint64_t{1});
     });
 }
 
 void RaftLog::propose_members(Members members, Done done) {
-    if (leading_ == 0) return done(Error(Code::Unavailable, "this server does not lead"));
+    if (leading_ == 0) return done(Error(Code::Unavailable, "this server is not the leader"));
     wait_for(core_->change_members(std::move(members)), std::move(done));
 }
 
@@ -64,7 +64,7 @@ void RaftLog::set_peer(Peer peer, Done done) {
         if (found == members.end()) {
             if (!store_->stores() && core_->snapshot_index() > 0)
                 return answer(Error(Code::FailedPrecondition,
-                                    "this server keeps its state in memory and cannot hand it to others"));
+                                    "this server keeps its state in memory and cannot replicate it"));
             members.push_back({peer.id, peer.address, false});
         } else if (*found == peer) {
             return answer(applied_);

@@ -243,7 +243,7 @@ void RaftLog::fail(const Error& error) {
     log::error(kRaftComponent, "the log has failed: this server is out of service until it is restarted",
                {{"error", error.message()}});
     thread_.fail(make_error(Code::Unavailable,
-                            "the server's log failed and takes no writes until a restart: {}",
+                            "the server's log failed and accepts no writes until a restart: {}",
                             error.message()));
     for (auto& [index, waiting] : std::exchange(waiting_, {}))
         waiting.done(Error(Code::Internal, error.message()));
@@ -351,7 +351,7 @@ void RaftLog::update_leadership() {
         else if (to.empty() || core_->leader() == to)
             done(applied_);
         else
-            done(make_error(Code::Unavailable, "another server leads now: {}", core_->leader()));
+            done(make_error(Code::Unavailable, "another server is now the leader: {}", core_->leader()));
     }
     publish();
 }

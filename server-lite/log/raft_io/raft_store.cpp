@@ -321,7 +321,7 @@ Status RaftStore::write_chunk(const InstallSnapshot& chunk) {
 }
 
 Status RaftStore::check_incoming() const {
-    if (!db_) return make_error(Code::FailedPrecondition, "this server stores nothing");
+    if (!db_) return make_error(Code::FailedPrecondition, "this server keeps its state only in memory");
     DROVER_CHECK(read_snapshot_file(path("snapshot.incoming"), [](const RecordSource&) { return Status(); }));
     return {};
 }

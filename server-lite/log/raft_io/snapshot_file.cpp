@@ -53,7 +53,7 @@ Status write_snapshot_file(const std::string& path, uint64_t index, uint64_t ter
             unsent = 0;
             if (::sync_file_range(fd.get(), 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0 &&
                 (errno == EIO || errno == ENOSPC))  // which fsync() would not tell again
-                written = Error::from_errno("to the disk");
+                written = Error::from_errno("flush to disk");
         }
         buffer.clear();
         return std::move(written).context(fmt::format("write {}", temporary));
@@ -108,7 +108,7 @@ Result<SnapshotInfo> read_snapshot_file(const std::string& path,
         std::string bytes(length, '\0');
         if (::fread(bytes.data(), 1, length, file.get()) == length) return bytes;
         if (::ferror(file.get())) return Error::from_errno(fmt::format("read {}", path));
-        return damaged("it is cut short");
+        return damaged("it is truncated");
     };
     auto read_at = [&](uint64_t at, uint64_t length) -> Result<std::string> {
         if (::fseeko(file.get(), static_cast<off_t>(at), SEEK_SET) != 0)
@@ -136,10 +136,10 @@ Result<SnapshotInfo> read_snapshot_file(const std::string& path,
             if (seen != expected) return damaged(fmt::format("{} records, expected {}", seen, expected));
             return std::optional<std::string>();
         }
-        if (end - at < 4) return damaged("a record is cut short");
+        if (end - at < 4) return damaged("a record is truncated");
         DROVER_TRY(const auto prefix, read(4));
         const uint64_t length = get<uint32_t>(prefix);
-        if (length >= kRecordBytesMax || length > end - at - 4) return damaged("a record is cut short");
+        if (length >= kRecordBytesMax || length > end - at - 4) return damaged("a record is truncated");
         at += 4 + length;
         ++seen;
         DROVER_TRY(auto record, read(length));

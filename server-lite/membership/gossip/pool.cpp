@@ -344,8 +344,7 @@ bool Pool::leave_announced() const {
 Status Pool::force_leave(int64_t now, const std::string& name, bool prune) {
     const auto found = rows_.find(name);
     if (found == rows_.end() || found->second.member.state() == PRUNED)
-        return make_error(Code::NotFound, "no server \"{}\" is known: a name such as {} is expected", name,
-                          name_);
+        return make_error(Code::NotFound, "unknown server \"{}\": expected a name such as {}", name, name_);
     Member member = found->second.member;
     if (is_up(member))
         return make_error(Code::FailedPrecondition,

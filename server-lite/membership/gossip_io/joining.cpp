@@ -191,8 +191,9 @@ void Gossip::Impl::broadcast_keyring_request(const std::string& action, const st
 
 KeyringAnswer Gossip::Impl::change_keys(const KeyringRequest& request) {
     KeyringAnswer answer;
-    auto done = keys_.any() ? keys_.apply(request.action(), request.key())
-                            : Status(make_error(Code::FailedPrecondition, "gossip is not encrypted here"));
+    auto done = keys_.any()
+                    ? keys_.apply(request.action(), request.key())
+                    : Status(make_error(Code::FailedPrecondition, "gossip is not encrypted on this server"));
     if (!done) answer.set_error(done.error().message());
     for (auto& key : keys_.list()) answer.add_keys(std::move(key));
     return answer;

@@ -19,10 +19,9 @@ Result<crypto::Key> parse_key(const std::string& text) {
     const bool fits = bytes && (bytes->size() == 16 || bytes->size() == 24 || bytes->size() == 32);
     if (!fits) {
         if (bytes) crypto::wipe(*bytes);
-        return make_error(
-            Code::InvalidArgument,
-            "the gossip key is not base64 of 16, 24 or 32 bytes: `drover operator gossip keyring "
-            "generate` makes one");
+        return make_error(Code::InvalidArgument,
+                          "the gossip key is not base64 of 16, 24 or 32 bytes: `drover operator gossip "
+                          "keyring generate` creates one");
     }
     auto key = crypto::Key::from(*bytes);
     crypto::wipe(*bytes);
@@ -93,7 +92,7 @@ Status Keys::apply(const std::string& action, const std::string& text) {
         next.erase(found);
     } else {
         return make_error(Code::InvalidArgument,
-                          "keyring action \"{}\": list, install, use or remove is expected", action);
+                          "invalid keyring action \"{}\": expected list, install, use or remove", action);
     }
     return store(std::move(next), version_ + 1);
 }
