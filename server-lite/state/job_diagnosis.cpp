@@ -62,6 +62,19 @@ std::string exhaustion_text(const std::string& dimension) {
     return dimension.find(' ') == std::string::npos ? "not enough " + dimension : dimension;
 }
 
+// Names the unhealthy drivers, which the filter label "missing drivers" includes. Omits their health
+// descriptions, because those are shown only to tokens that may read nodes.
+std::string filter_text(const model::AllocationMetric& metric, const std::string& label) {
+    if (label != "missing drivers") return label;
+    std::vector<std::string> unhealthy;
+    for (const auto& shortage : metric.shortages())
+        if (shortage.what().starts_with("driver ") &&
+            std::ranges::any_of(shortage.found(), [](const auto& s) { return s.starts_with("unhealthy"); }))
+            unhealthy.push_back("unhealthy " + shortage.what());
+    if (unhealthy.empty()) return label;
+    return fmt::format("{} (`drover job status` shows why)", join(unhealthy, " or "));
+}
+
 std::string placement_obstacles(const model::AllocationMetric& metric) {
     if (!metric.shortages().empty() && metric.shortages(0).what() == kRestoreShortage)
         return "waiting for the nodes that are missing since the restore";
@@ -72,8 +85,8 @@ std::string placement_obstacles(const model::AllocationMetric& metric) {
     // Constraints are the obstacle only if no node meets them.
     if (reasons.empty())
         for (const auto& [constraint, nodes] : metric.constraint_filtered())
-            reasons.push_back(
-                fmt::format("{} node{} excluded by {}", nodes, nodes == 1 ? "" : "s", constraint));
+            reasons.push_back(fmt::format("{} node{} excluded by {}", nodes, nodes == 1 ? "" : "s",
+                                          filter_text(metric, constraint)));
     std::ranges::sort(reasons);
     if (!reasons.empty()) return join(reasons, "; ");
     return metric.nodes_evaluated() == 0 ? "no eligible node is available" : "not enough capacity";

@@ -61,12 +61,13 @@ class Namespaces(unittest.TestCase):
 
         cli("job", "run", "-detach", first)
         wait_for("the first job", lambda: self.running("first") == 1)
-        why = 'Quota limit hit "memory of quota small: 20 MB asked for, 30 allowed, 20 used"'
+        why = 'Quota limit hit "memory of quota small: 20 MB requested, 30 allowed, 20 used"'
         self.assertIn(why, cli("job", "plan", second, ok=False).stdout)
         followed = cli("job", "run", second, ok=False)
         self.assertEqual(followed.returncode, 2)
         self.assertIn(why, followed.stdout)
-        self.assertIn('waiting for capacity in quota "small"', cli("job", "status", "-namespace", "team", "second").stdout)
+        self.assertIn('waiting for capacity in quota "small"',
+                      cli("job", "status", "-namespace", "team", "second").stdout)
         self.assertIn("20 / 30", cli("namespace", "status", "team").stdout)
 
         self.agent.kill9()  # the blocked evaluation must survive a restart
