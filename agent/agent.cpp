@@ -179,7 +179,7 @@ void ClientAgent::Impl::make_link() {
         runner_deps_->tasks.reaper->cluster_changed();
         identity_.cluster_id = cluster_id;
         if (auto saved = save_cluster_id(client_.state_dir(), cluster_id); !saved)
-            log::warn(kComponent, "cannot write down the cluster's id", {{"error", saved.error().message()}});
+            log::warn(kComponent, "cannot save the cluster ID", {{"error", saved.error().message()}});
     };
     callbacks.released = [this] { registry_->end_hold(); };
     callbacks.wanted = [this](const auto& list) { return registry_->wanted(list); };

@@ -15,7 +15,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (std::exchange(stopped_, true)) return;
     if (disks_) disks_->stop();
     if (registry_ && kind == StopKind::Dev && !registry_->destroy_all(kDevStopNs)) {
-        log::warn(kComponent, "not everything ended in time");
+        log::warn(kComponent, "some allocations were not removed in time");
     }
     if (link_ && kind == StopKind::Node) {
         if (!registry_->finish_shutdown(shutdown_limits(client_.max_kill_timeout())))

@@ -46,7 +46,7 @@ Result<T> ask_runner(const std::shared_ptr<AllocRunner>& runner, Ask<T> ask) {
         ask(*runner, [promise](Result<T> result) { promise->set_value(std::move(result)); });
     });
     if (future.wait_for(kAnswer) != std::future_status::ready) {
-        return make_error(Code::DeadlineExceeded, "allocation {:?} did not answer in time", runner->id());
+        return make_error(Code::DeadlineExceeded, "allocation {:?} did not respond in time", runner->id());
     }
     return future.get();
 }

@@ -42,12 +42,12 @@ Status try_bridge() {
     Status status;
     std::thread([&status] {
         if (::unshare(CLONE_NEWNET) != 0) {
-            status = Error::from_errno("make a network namespace");
+            status = Error::from_errno("create a network namespace");
             return;
         }
         UniqueFd fd(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
         char name[IFNAMSIZ] = "probe";
-        if (!fd || ::ioctl(fd.get(), SIOCBRADDBR, name) != 0) status = Error::from_errno("make a bridge");
+        if (!fd || ::ioctl(fd.get(), SIOCBRADDBR, name) != 0) status = Error::from_errno("create a bridge");
     }).join();
     return status;
 }

@@ -106,7 +106,7 @@ TEST(Fingerprint, WrongConfigurationIsRefusedByName) {
              c->add_host_network()->set_name("a");
              c->mutable_host_network(0)->set_cidr("10.0.0.0/33");
          },
-         "\"10.0.0.0/33\" is no CIDR"},
+         "\"10.0.0.0/33\" is not a valid CIDR block"},
     };
     for (const auto& [change, expected] : cases) {
         auto config = base_config();

@@ -97,8 +97,8 @@ Result<Prefix> parse_cidr(const std::string& text) {
     out.bytes.assign(bytes.begin(), bytes.end());
     const auto bits = slash == std::string::npos ? std::nullopt : parse_uint(text.substr(slash + 1));
     if (bytes.empty() || !bits || *bits > bytes.size() * 8) {
-        return make_error(Code::InvalidArgument, "\"{}\" is no CIDR (expected for example \"10.0.0.0/8\")",
-                          text);
+        return make_error(Code::InvalidArgument,
+                          "\"{}\" is not a valid CIDR block (expected, for example, \"10.0.0.0/8\")", text);
     }
     out.bits = *bits;
     return out;

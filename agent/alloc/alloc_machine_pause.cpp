@@ -18,7 +18,7 @@ void AllocMachine::on(const alloc_event::Pause& request) {
         send(request.task, task_event::Pause{std::string(model::kPauseByOperator), "Paused by an operator"});
     else
         send(request.task, task_event::Pause{std::string(model::kPauseOverruled),
-                                             "An operator has overridden its schedule"});
+                                             "An operator has overridden the task's schedule"});
 }
 
 void AllocMachine::report_invalid_schedules() {
@@ -46,7 +46,7 @@ task_event::Pause AllocMachine::by_schedule(const std::string& task) {
     const int64_t minute = (now_ns_ / kMinute + 1) * kMinute;
     due(span.until == 0 ? minute : std::min(span.until, minute));
     const auto until = span.until == 0 ? "indefinitely" : "until " + schedule.text(span.until);
-    if (span.open) return {"", "Its schedule lets it run " + until};
+    if (span.open) return {"", "Scheduled to run " + until};
     return {std::string(model::kPauseBySchedule), "Paused by its schedule " + until};
 }
 

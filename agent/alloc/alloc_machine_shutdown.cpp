@@ -88,7 +88,7 @@ void AllocMachine::run_poststop_tasks() {
     if (std::ranges::none_of(tasks_, can_run)) return;
     for (const auto& task : tasks_)
         if (task.dead && (task.role == TaskRole::Prestart || task.role == TaskRole::Poststart))
-            send(task.name, task_event::Restart{"The node's shutdown runs the poststop tasks", true});
+            send(task.name, task_event::Restart{"Running poststop tasks for the node shutdown", true});
     for (const auto& task : tasks_)
         if (can_run(task)) send(task.name, task_event::GateOpened{.for_shutdown = true});
 }

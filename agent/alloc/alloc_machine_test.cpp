@@ -408,7 +408,7 @@ TEST(AllocMachine, FollowsAScheduleAndDeregistersServicesBeforeAPause) {
     h.task("web").paused = true;
     EXPECT_EQ(h.evaluate(), "report, timer 20s");
     EXPECT_EQ(h.after(20 * kSecond), "report, timer 1m0s");
-    EXPECT_EQ(h.after(kMinute), "web: Its schedule lets it run until 1970-01-01T00:04:00Z");
+    EXPECT_EQ(h.after(kMinute), "web: Scheduled to run until 1970-01-01T00:04:00Z");
     h.task("web").paused = false;
     EXPECT_EQ(h.evaluate(), "web: start");
     h.runs("web");
@@ -423,7 +423,7 @@ TEST(AllocMachine, FollowsAScheduleAndDeregistersServicesBeforeAPause) {
 TEST(AllocMachine, AnOperatorCanOverrideAndRestoreTheSchedule) {
     Harness h;
     h.run();
-    EXPECT_EQ(h.step(Pause{"web", false}), "web: An operator has overridden its schedule");
+    EXPECT_EQ(h.step(Pause{"web", false}), "web: An operator has overridden the task's schedule");
     h.task("web").by_operator = true;
     schedule_web(h, "3 0 * * *", "4 0");
     EXPECT_EQ(h.update(), "persist, hooks updated, report");

@@ -102,7 +102,8 @@ void AllocRegistry::end_hold() {
     if (closing_ || !std::exchange(on_hold_, false)) return;
     // trusted path: the state directory
     if (auto removed = remove_tree(join_path(deps_.client.state_dir(), model::kMigrationHoldFile)); !removed)
-        log::warn("client", "cannot record the end of the hold", {{"error", removed.error().message()}});
+        log::warn("client", "cannot record the end of the migration hold",
+                  {{"error", removed.error().message()}});
     if (contacted_) destroy_unlisted();
 }
 
@@ -169,7 +170,8 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
     // trusted path: configured
     for (const auto& name : list_dir(deps_.client.alloc_dir()).value_or(std::vector<std::string>()))
         if (is_uuid(name) && !entries_.contains(name) && !orphans_.contains(name))
-            log::warn("client", "files of an unknown allocation are kept; remove them when nobody needs them",
+            log::warn("client",
+                      "keeping the files of an unknown allocation; remove them if they are not needed",
                       {{"dir", join_path(deps_.client.alloc_dir(), name)}});
 }
 
@@ -285,12 +287,12 @@ void AllocRegistry::log_event(const LogEvent& event) {
     run_on(runner->strand(), [runner, task = parts[1], which = parts[2], event] {
         if (event.no_room())
             return runner->log_disk_full(
-                task, fmt::format("{} waits, the disk of the log files is full: {}", which, event.message));
+                task, fmt::format("{} is blocked because the log disk is full: {}", which, event.message));
         sdk::TaskEvent other;
         other.task_name = task;
-        other.message =
-            event.full ? fmt::format("{} waits, its log files cannot be written: {}", which, event.message)
-                       : fmt::format("{} goes on, its log files can be written again", which);
+        other.message = event.full ? fmt::format("{} is blocked because its log files cannot be written: {}",
+                                                 which, event.message)
+                                   : fmt::format("{} has resumed: its log files can be written again", which);
         runner->driver_event(other);
     });
 }

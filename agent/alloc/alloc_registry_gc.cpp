@@ -78,7 +78,8 @@ Status AllocRegistry::collect(const std::string& id) {
     const auto found = entries_.find(id);
     if (found == entries_.end() && !retained_->find(id)) return not_found_locked(id);
     if (on_hold_)
-        return Error(Code::FailedPrecondition, "no allocation is collected until `drover migrate release`");
+        return Error(Code::FailedPrecondition,
+                     "garbage collection is suspended until you run `drover migrate release`");
     if (found == entries_.end()) {
         retained_->drop(id);
         sweep_soon();

@@ -100,7 +100,7 @@ void AllocRegistry::stop_kept() {
     for (const auto& [id, seconds] : kept_) {
         auto& entry = entries_.at(id);
         if (entry.terminal || std::exchange(entry.stopping, true)) continue;
-        log::info("client", "stopping an allocation that the restored state lacks; its files are kept",
+        log::info("client", "stopping an allocation that is not in the restored state; its files are kept",
                   {{"alloc_id", id}});
         run_on(entry.runner->strand(), [runner = entry.runner] {
             const auto stopped = std::make_shared<model::Allocation>(*runner->alloc());

@@ -163,7 +163,7 @@ void AllocRunner::perform(const alloc_action::ArmTimer& action) {
 
 void AllocRunner::perform(const alloc_action::PrepareHooks&) {
     hooks_->prestart(on_strand([](AllocRunner& self, size_t row, const Status& status) {
-        self.log_hook("hook not ready", row, status);
+        self.log_hook("prestart hook failed", row, status);
         self.input(alloc_event::HooksReady{error_text(status)});
     }));
 }
@@ -206,7 +206,7 @@ void AllocRunner::stop_own_hooks() {
         run_on(deps_.removal_pool, [dir = dir_] { dir.release_unused_space(); });
     hooks_->make();
     hooks_->stop(on_strand([](AllocRunner& self, size_t row, const Status& status) {
-        self.log_hook("hook not ended; trying again", row, status);
+        self.log_hook("cannot stop a hook; retrying", row, status);
         self.input(alloc_event::HooksStopped{error_text(status)});
     }));
 }

@@ -81,7 +81,8 @@ TEST_F(CapabilitiesTest, AUserIsMadeAndKeptByTheTask) {
         const auto task = update.task_states().find("server");
         return task != update.task_states().end() &&
                std::any_of(task->second.events().begin(), task->second.events().end(), [](const auto& e) {
-                   return e.display_message().find("no user is left for the task") != std::string::npos;
+                   return e.display_message().find("no user ID is available for the task") !=
+                          std::string::npos;
                });
     }));
 }

@@ -29,8 +29,9 @@ Result<Directory::Entry> make_mount_point(const std::string& root, const std::st
     auto parts = split(inside, '/');
     std::erase_if(parts, [](const std::string& part) { return part.empty() || part == "."; });
     if (std::ranges::count(parts, "..") != 0)
-        return make_error(Code::InvalidArgument, "{:?} has \"..\" in it", inside);
-    if (parts.empty()) return make_error(Code::InvalidArgument, "{:?} names nothing below the root", inside);
+        return make_error(Code::InvalidArgument, "{:?} must not contain \"..\"", inside);
+    if (parts.empty())
+        return make_error(Code::InvalidArgument, "{:?} must be a path below the root directory", inside);
     const std::string file = directory ? "" : std::exchange(parts.back(), "");
     DROVER_TRY(const auto top, Directory::open(root));
     DROVER_TRY(const auto dir, top.ensure_dir(join(parts, "/"), {0755}));
@@ -60,7 +61,8 @@ Result<bool> is_mount_point(int fd, const std::string& what) {
     struct statx st {};
     if (::statx(fd, "", AT_EMPTY_PATH, 0, &st) != 0) return Error::from_errno(fmt::format("statx {}", what));
     if ((st.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) == 0)
-        return make_error(Code::Unimplemented, "this kernel does not tell mount points (Linux 5.8 does)");
+        return make_error(Code::Unimplemented,
+                          "this kernel cannot identify mount points; Linux 5.8 or later is required");
     return (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
@@ -125,7 +127,7 @@ Status mount_memory(const std::string& root, const std::string& inside, int64_t 
             return {};
         if (errno != EINVAL) break;
     }
-    return Error::from_errno(fmt::format("mount a file system in memory at {}", inside));
+    return Error::from_errno(fmt::format("mount an in-memory file system at {}", inside));
 }
 
 Status unmount_memory(const std::string& root, const std::string& inside) {
@@ -179,7 +181,8 @@ Status unmount_below(const std::string& path) {
         }
         DROVER_TRY(auto left, mounts_below(path));
         if (left.size() >= points.size())
-            return make_error(Code::FailedPrecondition, "{} is mounted again and again", left.front());
+            return make_error(Code::FailedPrecondition, "cannot unmount {}: new mounts keep appearing",
+                              left.front());
         points = std::move(left);
     }
     return {};

@@ -18,8 +18,8 @@ Result<Directory::Entry> find_secrets(const std::string& alloc_dir, const std::s
 }  // namespace
 
 Result<std::string> path_in_alloc(const std::string& task, const std::string& destination) {
-    const Error outside = make_error(
-        Code::PermissionDenied, "destination \"{}\" leads out of the allocation's directory", destination);
+    const Error outside = make_error(Code::PermissionDenied,
+                                     "destination \"{}\" escapes the allocation directory", destination);
     if (destination.find('\0') != std::string::npos) return outside;
     std::vector<std::string> parts{task};
     for (const std::string& part : split(destination, '/')) {

@@ -10,8 +10,9 @@ Result<UserPool::Lease> UserPool::take(uint64_t random) {
         const auto id = static_cast<uint32_t>(first_ + (random + i) % size);
         if (held_.insert(id).second) return Lease(*this, id);
     }
-    return make_error(Code::ResourceExhausted, "no user is left for the task: client.users {} to {} are all in use",
-                      first_, last_);
+    return make_error(Code::ResourceExhausted,
+                      "no user ID is available for the task: client.users {} to {} are all in use", first_,
+                      last_);
 }
 
 void UserPool::hold(uint32_t id) {

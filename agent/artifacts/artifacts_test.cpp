@@ -167,11 +167,11 @@ TEST_F(ArtifactsTest, FilesAndArchivesOfAllKinds) {
 
 TEST_F(ArtifactsTest, RejectsMaliciousArchivesAndNamesTheEntry) {
     const std::pair<const char*, const char*> cases[] = {
-        {"up.tar", "entry \"../up\" leads out of the archive"},
+        {"up.tar", "entry \"../up\" escapes the destination directory"},
         {"through.tar", "entry \"out/x\": Cannot extract through symlink out/x"},
         {"link.tar//out", "\"out\" is not a regular file"},
         {"link.tar//file", "\"file\" is not a regular file"},
-        {"link.tar//out/plain", "there is no \"out/plain\" in it"},
+        {"link.tar//out/plain", "no path matches \"out/plain\""},
         {"sum.tar.gz", "entry \"b\": the unpacked size exceeds 2000000 bytes"},
         {"device.tar",
          "entry \"null\" is a device, pipe or socket: only files, directories and links are unpacked"},
@@ -185,7 +185,7 @@ TEST_F(ArtifactsTest, RejectsMaliciousArchivesAndNamesTheEntry) {
     EXPECT_TRUE(fetch("http://SERVER/wide.tar").ends_with("the archive has more than 320 directories"));
     EXPECT_NE(fetch("http://SERVER/broken.tar.gz"), "ok");
     EXPECT_EQ(fetch("file:///etc/passwd"),
-              "artifact: file:// cannot be fetched: expected an address that begins with http://, https://, "
+              "artifact: file:// is not supported: expected an address that begins with http://, https://, "
               "s3://, git::, s3:: or gcs::");
     EXPECT_FALSE(path_exists(dir_ + "/alloc/a1/task/local/zeros"));
 }

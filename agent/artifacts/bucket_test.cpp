@@ -34,7 +34,7 @@ TEST(ArtifactS3, AddressesNameRegionBucketAndKey) {
     EXPECT_EQ(object_url("my.s3.bucket.s3.eu-west-1.amazonaws.com/a%20b+c?version=7"),
               "https://my.s3.bucket.s3.eu-west-1.amazonaws.com/a%20b%2Bc?versionId=7 eu-west-1");
     EXPECT_EQ(object_url("s3::http://127.0.0.1:9000/b/k?region=here"), "http://127.0.0.1:9000/b/k here");
-    EXPECT_EQ(object_url("s3::https://s3.amazonaws.com/"), "the address names no bucket");
+    EXPECT_EQ(object_url("s3::https://s3.amazonaws.com/"), "the address has no bucket name");
     const cloud::Environment local{.variables = {{"AWS_ENDPOINT_URL_S3", "http://127.0.0.1:9000/"}}};
     EXPECT_EQ(object_url("s3://a.s3.b.s3.eu-west-1.amazonaws.com/k", local),
               "http://127.0.0.1:9000/a.s3.b/k eu-west-1");

@@ -32,7 +32,7 @@ Status check_staged(const Directory& root, const Directory& dir, const std::stri
         DROVER_CHECK(check_staged_owner(root, entry, prefix + name));
         if (S_ISREG(entry.mode) || S_ISLNK(entry.mode)) continue;
         if (!S_ISDIR(entry.mode))
-            return make_error(Code::PermissionDenied, "\"{}\" is neither file, directory nor link",
+            return make_error(Code::PermissionDenied, "\"{}\" is not a file, directory or link",
                               visible(prefix + name));
         DROVER_TRY(const auto inside, Directory::from(std::move(entry)));
         DROVER_CHECK(check_staged(root, inside, prefix + name + "/", depth + 1));

@@ -130,7 +130,7 @@ TEST_F(PlaceTest, LinksMayPointAnywhereAndAreNotFollowed) {
 
 TEST_F(PlaceTest, NothingIsMovedIfAnEntryIsRefused) {
     ASSERT_EQ(::mkfifo((from_ + "/pipe").c_str(), 0600), 0);
-    EXPECT_EQ(place(), "\"pipe\" is neither file, directory nor link");
+    EXPECT_EQ(place(), "\"pipe\" is not a file, directory or link");
     EXPECT_TRUE(fs::is_empty(dir_ + "/alloc/web/local"));
 }
 

@@ -126,7 +126,7 @@ Result<std::shared_ptr<const Bucket>> s3_bucket(const Source& source, const clou
         const size_t slash = at.key.find('/');
         at.bucket = at.key.substr(0, slash);
         at.key.erase(0, slash == std::string::npos ? slash : slash + 1);
-        if (at.bucket.empty()) return make_error(Code::InvalidArgument, "the address names no bucket");
+        if (at.bucket.empty()) return make_error(Code::InvalidArgument, "the address has no bucket name");
     }
     if (const std::string region = source.parameter("region"); !region.empty()) at.region = region;
 

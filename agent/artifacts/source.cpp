@@ -71,7 +71,7 @@ Result<std::string> with_scheme(const std::string& address, std::string& getter)
         getter = "gcs";
         return "https://" + address;
     }
-    return unsupported("a path cannot be fetched");
+    return unsupported("local paths are not supported");
 }
 
 // Moves the known parameters to `into`, and returns the rest of the query string.
@@ -131,11 +131,11 @@ Result<Source::Kind> kind_of(const std::string& getter, const std::string& schem
         if (web || scheme == "ssh" || scheme == "git") return Source::Kind::Git;
         return unsupported(fmt::format("git over {}:// is not allowed", scheme));
     }
-    if (!web) return unsupported(fmt::format("{}:// cannot be fetched", scheme));
+    if (!web) return unsupported(fmt::format("{}:// is not supported", scheme));
     if (getter == "gcs") return Source::Kind::Gcs;
     if (getter == "s3") return Source::Kind::S3;
     if (getter.empty() || getter == "http" || getter == "https") return Source::Kind::Http;
-    return unsupported(getter + ":: cannot be fetched");
+    return unsupported(getter + ":: is not supported");
 }
 
 // Detects a password with an unescaped "/", "?" or "#", whose start would be read as the port.
@@ -216,7 +216,7 @@ Result<Source> parse_source(const std::string& text, const Parameters& options) 
     source.name = file_name(last);
     if (const std::string wanted = source.parameter("filename"); !wanted.empty()) {
         if (file_name(percent_encode(wanted, "")).empty())
-            return make_error(Code::InvalidArgument, "filename \"{}\" is not the name of a file", wanted);
+            return make_error(Code::InvalidArgument, "filename \"{}\" is not a valid file name", wanted);
         source.name = wanted;
     }
     if (source.kind != Source::Kind::Git) source.format = format_of(last, source.parameters);

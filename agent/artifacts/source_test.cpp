@@ -77,16 +77,16 @@ TEST(ArtifactSource, Buckets) {
 TEST(ArtifactSource, ErrorsExplainTheRejection) {
     const std::string expected =
         ": expected an address that begins with http://, https://, s3://, git::, s3:: or gcs::";
-    EXPECT_EQ(meaning("/etc/passwd"), "a path cannot be fetched" + expected);
-    EXPECT_EQ(meaning("file:///etc/passwd"), "file:// cannot be fetched" + expected);
+    EXPECT_EQ(meaning("/etc/passwd"), "local paths are not supported" + expected);
+    EXPECT_EQ(meaning("file:///etc/passwd"), "file:// is not supported" + expected);
     EXPECT_EQ(meaning("git::file:///srv/r.git"), "git over file:// is not allowed" + expected);
-    EXPECT_EQ(meaning("git::ext::sh -c x"), "a path cannot be fetched" + expected);
-    EXPECT_EQ(meaning("hg::http://h/r"), "hg:: cannot be fetched" + expected);
-    EXPECT_EQ(meaning(""), "a path cannot be fetched" + expected);
+    EXPECT_EQ(meaning("git::ext::sh -c x"), "local paths are not supported" + expected);
+    EXPECT_EQ(meaning("hg::http://h/r"), "hg:: is not supported" + expected);
+    EXPECT_EQ(meaning(""), "local paths are not supported" + expected);
     EXPECT_EQ(meaning("github.com/u"), "expected github.com/USER/PROJECT");
     for (const char* no_path : {"git@h:", "git@h:/"}) EXPECT_EQ(meaning(no_path), "expected USER@HOST:PATH");
     EXPECT_EQ(meaning("https://h/a.zip//../x"), "folder \"../x\": \"..\" is not allowed");
-    EXPECT_EQ(meaning("https://h/a", {{"filename", "../x"}}), "filename \"../x\" is not the name of a file");
+    EXPECT_EQ(meaning("https://h/a", {{"filename", "../x"}}), "filename \"../x\" is not a valid file name");
 }
 
 }  // namespace

@@ -62,10 +62,10 @@ Result<std::string> match_path(const Directory& dir, const std::string& pattern)
         if (const auto inside = dir.subdir(at))
             for (const auto& name : inside->list().value_or(std::vector<std::string>()))
                 if (::fnmatch(part.c_str(), name.c_str(), 0) == 0) fitting.push_back(name);
-        if (fitting.empty()) return make_error(Code::NotFound, "there is no \"{}\" in it", pattern);
+        if (fitting.empty()) return make_error(Code::NotFound, "no path matches \"{}\"", pattern);
         if (fitting.size() > 1)
-            return make_error(Code::InvalidArgument, "\"{}\" could be \"{}\" or \"{}\"", pattern,
-                              visible(fitting[0]), visible(fitting[1]));
+            return make_error(Code::InvalidArgument, "\"{}\" is ambiguous: it matches \"{}\" and \"{}\"",
+                              pattern, visible(fitting[0]), visible(fitting[1]));
         at += (at.empty() ? "" : "/") + fitting[0];
     }
     return at;

@@ -75,7 +75,7 @@ Result<PrefixListing> list_prefix(const Requester& requester, const BucketAccess
             if (ends_with(key, "/") || key.size() <= prefix_bytes) continue;
             const std::string path = "/" + key.substr(prefix_bytes);
             if (path.find("/../") != path.npos || ends_with(path, "/..") || path.find('\0') != path.npos)
-                return make_error(Code::PermissionDenied, "object \"{}\" leads out of the folder",
+                return make_error(Code::PermissionDenied, "object \"{}\" escapes the destination directory",
                                   visible(key));
             listing[path] = version;
             bytes += path.size() + version.size();
@@ -92,7 +92,8 @@ Result<PrefixListing> list_prefix(const Requester& requester, const BucketAccess
 }
 
 Error no_such_object(const Bucket& bucket) {
-    return make_error(Code::NotFound, "there is no object \"{}\", and none below it", visible(bucket.key()));
+    return make_error(Code::NotFound, "no object or folder \"{}\" exists in the bucket",
+                      visible(bucket.key()));
 }
 
 // Returns whether to undo a gzip Content-Encoding. S3 clients keep an object's stored bytes. Some servers
@@ -458,7 +459,8 @@ Status TaskFetch::install_repository(const Artifact& artifact, const Source& sou
                      isolation_refusal("a git repository", Isolation::Restricted,
                                        "download an archive, or clone in a prestart task"));
     if (!source.checksum.empty())
-        return make_error(Code::InvalidArgument, "a repository has no checksum: name a commit in ref");
+        return make_error(Code::InvalidArgument,
+                          "checksum is not supported for a Git repository; set ref to a commit instead");
     DROVER_TRY(const Staging staging, make_staging());
     const int64_t timeout = agent_.client_.artifact().git_timeout();
     Source repository = source;

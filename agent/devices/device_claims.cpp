@@ -271,7 +271,7 @@ void DeviceClaims::advance_start(Start& start) {
         auto assigned = assign_to_plugins(rest);
         if (!rest.devices().empty()) {
             if (!awaits_plugin(start.retries))
-                start.result = prepare_failure(rest, "no device plugin of this node has it", Retry::Yes);
+                start.result = prepare_failure(rest, "no device plugin on this node provides it", Retry::Yes);
             return;
         }
         start.unassigned.clear_devices();

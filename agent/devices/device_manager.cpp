@@ -68,7 +68,7 @@ void keep_own_use(model::DeviceStats& stats, const model::AllocatedDeviceResourc
     auto& summary = *stats.mutable_summary();
     summary.set_int_numerator_val(used);
     if (given.memory_mb() > 0 && summary.unit() == "MiB") summary.set_int_denominator_val(given.memory_mb());
-    summary.set_desc("In use by this task, of its share");
+    summary.set_desc("Usage of this task's share");
 }
 
 model::NodeDeviceResource to_model(const sdk::DeviceGroup& in, const model::NodeTopology& topology) {
@@ -135,7 +135,7 @@ Result<T> call_plugin(const Start& start) {
     auto future = promise->get_future();
     start([promise](Result<T> result) { promise->set_value(std::move(result)); });
     if (future.wait_for(std::chrono::nanoseconds(kAnswerSlackNs)) != std::future_status::ready)
-        return Error(Code::DeadlineExceeded, "the device plugin does not answer", Retry::Yes);
+        return Error(Code::DeadlineExceeded, "the device plugin did not respond", Retry::Yes);
     return future.get();
 }
 
@@ -165,7 +165,7 @@ void DeviceManager::apply(model::Node& node) const {
         for (auto& group : source->groups()) {
             auto key = std::tuple(group.vendor, group.type, group.name);
             if (!all.emplace(std::move(key), group).second) {
-                log::warn(kLog, "another plugin has these devices already",
+                log::warn(kLog, "another plugin already provides these devices",
                           {{"plugin", source->name()},
                            {"group", fmt::format("{}/{}/{}", group.vendor, group.type, group.name)}});
             }
@@ -199,7 +199,7 @@ std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) 
         if (same && !same->healthy && !same->draining)
             return fmt::format("{}: {}", name, same->health_description);
         if (!same && on_card)
-            return fmt::format("{}: it is gone, and its card has {} now", name, on_card->id);
+            return fmt::format("{}: the device no longer exists; its card now has {}", name, on_card->id);
     }
     return "";
 }
@@ -207,7 +207,7 @@ std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) 
 Result<sdk::DeviceReservation> DeviceManager::reserve(const model::AllocatedDeviceResource& wanted) const {
     const int64_t until = mono_now() + reserve_wait_ns_;
     for (;;) {
-        Error last(Code::NotFound, "no device plugin of this node has them", Retry::Yes);
+        Error last(Code::NotFound, "no device plugin on this node provides them", Retry::Yes);
         if (auto source = find_device_source(sources_, wanted)) {
             auto reserved = call_plugin<sdk::DeviceReservation>([&](auto done) {
                 source->reserve({wanted.device_ids().begin(), wanted.device_ids().end()},

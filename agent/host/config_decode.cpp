@@ -134,7 +134,7 @@ hcl::Value ConfigDecoder::single_block(const Node& node, const model::MapValue& 
         return hcl::Value::null();
     }
     if (found.size() > 1) {
-        error_at(found[1].path, fmt::format("Duplicate {} block", node.name), "Only one can be given.");
+        error_at(found[1].path, fmt::format("Duplicate {} block", node.name), "Only one is allowed.");
         return hcl::Value::null();
     }
     return block_body(node, found[0]);
@@ -173,7 +173,7 @@ hcl::Value ConfigDecoder::block_map(const Node& node, const model::MapValue& fie
         for (const auto& label : block.labels) at = &at->below[label];
         if (at->value)
             error_at(block.path, fmt::format("Duplicate {} block", node.name),
-                     fmt::format("There is another {} \"{}\".", node.name, block.labels.back()));
+                     fmt::format("{} \"{}\" is already defined.", node.name, block.labels.back()));
         else
             at->value = block_body(node, block);
     }
@@ -225,7 +225,7 @@ void ConfigDecoder::add_blocks(const Node& node, const model::Value& from, std::
     if (labels.size() == node.labels.size()) return out->push_back({labels, &from.map_value(), path_});
     if (fields.empty()) {
         error("Missing block label",
-              fmt::format("A {} block needs a key here: its {}.", node.name, node.labels[labels.size()]));
+              fmt::format("Each {} block needs a label for its {}.", node.name, node.labels[labels.size()]));
     }
     for (const auto& [label, value] : fields) {
         if (label == kComment) continue;
@@ -243,13 +243,13 @@ hcl::Value ConfigDecoder::converted(const std::string& name, const model::Value&
     const hcl::Value value = evaluated(from);
     if (errors_.size() != before || !value.is_wholly_known()) return hcl::Value::null();
     if (value.depth() > kTaskConfigDepthMax) {
-        error("Nested too deeply", fmt::format("At most {} levels are read.", kTaskConfigDepthMax));
+        error("Nested too deeply", fmt::format("At most {} levels are allowed.", kTaskConfigDepthMax));
         return hcl::Value::null();
     }
     auto wanted = hcl::convert(value, type);
     if (wanted) return std::move(*wanted);
     error("Incorrect attribute value type",
-          fmt::format("The value of {} does not fit: {}.", hcl::quote(name), wanted.error().message()));
+          fmt::format("Invalid value for {}: {}.", hcl::quote(name), wanted.error().message()));
     return hcl::Value::null();
 }
 
@@ -280,7 +280,7 @@ hcl::Value ConfigDecoder::evaluated(const model::Value& from) {
                 const PathScope at(*this, key);
                 const auto name = hcl::convert(text(key), hcl::Type::string());
                 if (!name || !name->has_value())
-                    error("Invalid object key expression", "A key must be text.");
+                    error("Invalid object key expression", "A key must be a string.");
                 else if (!out.emplace(name->as_string(), evaluated(*element)).second)
                     error("Duplicate object attribute",
                           fmt::format("{} is set twice.", hcl::quote(name->as_string())));

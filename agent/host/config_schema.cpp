@@ -88,9 +88,9 @@ class Compiler {
             case spec::Spec::kLiteral:
                 return literal(in.literal(), where);
             case spec::Spec::BLOCK_NOT_SET:
-                return wrong(where, "Invalid spec block: a spec of no kind");
+                return wrong(where, "Invalid spec block: the spec has no type");
         }
-        return wrong(where, "Invalid spec block: a spec of an unknown kind");
+        return wrong(where, "Invalid spec block: the spec has an unknown type");
     }
 
  private:

@@ -138,7 +138,7 @@ TEST(ConfigSchema, ConversionsAndTheirErrors) {
              {"map(string)", "[{\"k\": \"v\"}]", "map of string required"},
          }) {
         const std::string text = decoded(attr(type), std::string("{\"a\": ") + json + "}");
-        EXPECT_NE(text.find("The value of \"a\" does not fit"), std::string::npos) << text;
+        EXPECT_NE(text.find("Invalid value for \"a\""), std::string::npos) << text;
         EXPECT_NE(text.find(expected), std::string::npos) << text;
     }
 }

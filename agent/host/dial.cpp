@@ -46,7 +46,7 @@ Result<UniqueFd> dial_plugin(const Handshake& address) {
     int failure = 0;
     socklen_t failure_size = sizeof failure;
     if (::poll(&wait, 1, kConnectMs) != 1)
-        return make_error(Code::DeadlineExceeded, "connect to {}: no answer", address.address);
+        return make_error(Code::DeadlineExceeded, "connect to {}: timed out", address.address);
     if (::getsockopt(fd.get(), SOL_SOCKET, SO_ERROR, &failure, &failure_size) != 0 || failure != 0) {
         return Error::from_errno(fmt::format("connect to {}", address.address), failure);
     }

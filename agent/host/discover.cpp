@@ -35,8 +35,7 @@ void scan(const std::string& dir, bool bundled, const std::vector<PluginBlock>& 
         out->warnings.push_back(
             missing && !bundled
                 ? fmt::format("skipping external plugins since plugin_dir doesn't exist: {}", dir)
-                : fmt::format("plugin directory cannot be read, no plugins from it: {}",
-                              names.error().message()));
+                : fmt::format("skipping unreadable plugin directory: {}", names.error().message()));
         return;
     }
     for (const auto& name : *names) {

@@ -155,7 +155,7 @@ class ExecReactor final : public RawStream, public std::enable_shared_from_this<
     }
 
  private:
-    static Error gone() { return Error(Code::OutOfRange, "the exec session is over"); }
+    static Error gone() { return Error(Code::OutOfRange, "the exec session has ended"); }
 
     Error outcome(const grpc::Status& status) {
         {

@@ -156,15 +156,15 @@ TEST_F(ForeignPlugin, WhatCannotBeUsedIsRefusedWithAReason) {
     base_.schema_type = "numbr";
     refused("type \"numbr\"", false);
     base_.schema_type = "number";
-    refused("The value of \"a\" does not fit", true);
+    refused("Invalid value for \"a\"", true);
     base_.versions = {"v9.0.0"};
-    refused("speaks API version v9.0.0, this agent v0.1.0", true);
+    refused("supports API version v9.0.0, but this agent requires v0.1.0", true);
     base_.versions = {"v0.1.0"};
     base_.type = basepb::UNKNOWN;
     refused("unknown type 0", true);
     base_.type = basepb::DRIVER;
     base_.name = "";
-    refused("does not tell its name", true);
+    refused("did not report its name", true);
 }
 
 TEST_F(ForeignPlugin, ADevicePluginThatIsSwitchedOffHasNoDevices) {

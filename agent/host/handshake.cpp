@@ -30,7 +30,7 @@ std::string shown(std::string_view line) {
 
 Error bad(std::string_view line, std::string_view why) {
     return make_error(Code::FailedPrecondition,
-                      "not a plugin's handshake: {} (found \"{}\", expected 1|2|unix|<path>|grpc| as the "
+                      "invalid plugin handshake: {} (found \"{}\", expected 1|2|unix|<path>|grpc| as the "
                       "first line of stdout)",
                       why, shown(line));
 }
@@ -59,7 +59,7 @@ Status parse_tcp(std::string_view line, const std::string& text, Handshake* out)
 Result<Handshake> parse_handshake(std::string_view raw) {
     if (raw.size() > kHandshakeBytesMax) return bad(raw, "the line is too long");
     const std::string_view line = trim(raw);
-    if (line.find('\0') != std::string_view::npos) return bad(line, "it has a zero byte");
+    if (line.find('\0') != std::string_view::npos) return bad(line, "it contains a NUL byte");
     const auto parts = split(line, '|');
     if (parts.size() < 4)
         return bad(line, fmt::format("{} fields instead of 5 to 7", line.empty() ? 0 : parts.size()));
@@ -72,7 +72,7 @@ Result<Handshake> parse_handshake(std::string_view raw) {
         return bad(line, fmt::format("transport \"{}\", only grpc is supported", shown(protocol)));
     constexpr size_t kCertMin = 50;  // shorter is filler, as in go-plugin
     if (parts.size() > 5 && parts[5].size() > kCertMin)
-        return bad(line, "the plugin insists on TLS, which was not offered");
+        return bad(line, "the plugin requires TLS, which the agent did not offer");
 
     Handshake out;
     if (parts[2] == "unix") {

@@ -226,7 +226,8 @@ TEST_F(OverrideTest, TheBundledPluginLeavesItsTasksAlone) {
     ASSERT_NO_FATAL_FAILURE(restart_without_own());
     auto restarted = restart(bundled().substr(bundled().rfind('/') + 1));
     ASSERT_FALSE(restarted);
-    EXPECT_NE(restarted.error().message().find("waits for " + own()), std::string::npos) << restarted.error().message();
+    EXPECT_NE(restarted.error().message().find("is waiting for " + own()), std::string::npos)
+        << restarted.error().message();
     ASSERT_TRUE(write_file(gate(), ""));
     ASSERT_TRUE(eventually([&] { return status_of(own()).state == PluginState::Healthy; }))
         << host_->plugin_status_json();

@@ -78,7 +78,7 @@ Result<InstallOutcome> plan_install(const PluginDirectory& directory, const Inst
     DROVER_TRY(const auto probed,
                probe_plugin(staged, likely_block ? likely_block->args : std::vector<std::string>(),
                             directory.scratch("probe"), options.limits)
-                   .context("the file does not work as a plugin"));
+                   .context("the file is not a working plugin"));
     if (probed.type == "driver") DROVER_CHECK(check_driver_enabled(options, probed.name));
 
     auto known = std::move(running);

@@ -273,7 +273,7 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         std::lock_guard lock(mutex_);
         DROVER_CHECK(driver_claims_.claim(claimant, name, version));
         // An upgrade may have given it another name, or made a driver of a device plugin.
-        release_names(claimant, name, "", fmt::format("its plugin provides driver \"{}\" now", name));
+        release_names(claimant, name, "", fmt::format("its plugin now provides driver \"{}\"", name));
         return std::shared_ptr<DriverClient>(client(name));
     }
 
@@ -281,7 +281,7 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
                                                         const std::string& version) override {
         std::lock_guard lock(mutex_);
         DROVER_CHECK(device_claims_.claim(claimant, name, version));
-        release_names(claimant, "", name, fmt::format("its plugin is device plugin \"{}\" now", name));
+        release_names(claimant, "", name, fmt::format("its plugin is now the device plugin \"{}\"", name));
         auto& slot = devices_[name];
         if (!slot) {
             slot = std::make_shared<DeviceClient>(name, io_, [weak = weak_from_this()] {

@@ -45,15 +45,16 @@ std::map<std::string, std::string> plugin_environment(const PluginHostOptions& o
 }
 
 Result<std::string> negotiate_api_version(const sdk::PluginInfo& info) {
-    if (info.name.empty()) return make_error(Code::FailedPrecondition, "the plugin does not tell its name");
+    if (info.name.empty()) return make_error(Code::FailedPrecondition, "the plugin did not report its name");
     if (info.type != sdk::PluginType::Driver && info.type != sdk::PluginType::Device) {
-        return make_error(Code::FailedPrecondition, "plugin \"{}\" is of the unknown type {}", info.name,
+        return make_error(Code::FailedPrecondition, "plugin \"{}\" has the unknown type {}", info.name,
                           static_cast<int>(info.type));
     }
     const auto version = std::find_if(info.api_versions.begin(), info.api_versions.end(), same_api_version);
     if (version == info.api_versions.end()) {
-        return make_error(Code::FailedPrecondition, "plugin \"{}\" speaks API version {}, this agent {}",
-                          info.name, info.api_versions.empty() ? "none" : join(info.api_versions, ", "),
+        return make_error(Code::FailedPrecondition,
+                          "plugin \"{}\" supports API version {}, but this agent requires {}", info.name,
+                          info.api_versions.empty() ? "none" : join(info.api_versions, ", "),
                           sdk::wire::kApiVersion);
     }
     return *version;

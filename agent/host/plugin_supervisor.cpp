@@ -284,7 +284,7 @@ void PluginSupervisor::refresh(Spec spec) {
         self->rpc_->config_schema([self, spec = std::move(spec)](Result<std::optional<ConfigSchema>> schema) mutable {
             auto encoded = schema ? encode_config(*schema, spec) : Result<std::string>(std::string());
             if (encoded) return self->replace(std::move(spec), nullptr);
-            log::error(kDriverLog, "the new configuration is not taken, the plugin goes on with the one it has",
+            log::error(kDriverLog, "invalid plugin configuration; the plugin keeps its current one",
                        {{"plugin", self->key_}, {"error", encoded.error().message()}});
         });
     });
@@ -307,7 +307,7 @@ void PluginSupervisor::replace_now(Spec spec, Done<void> done) {
         if (done) done(make_error(Code::Unavailable, "the agent is stopping"));
         return;
     }
-    answer_replacement(make_error(Code::Aborted, "replaced again meanwhile"));
+    answer_replacement(make_error(Code::Aborted, "superseded by a later replacement"));
     spec_ = std::move(spec);
     replaced_ = std::move(done);
     backoff_.reset();
@@ -316,7 +316,7 @@ void PluginSupervisor::replace_now(Spec spec, Done<void> done) {
     events_timer_.cancel();
     const bool ends = spec_.file.empty();
     if (std::exchange(healthy_since_ns_, 0) != 0) {
-        log::info(kDriverLog, ends ? "ending plugin" : "replacing plugin",
+        log::info(kDriverLog, ends ? "stopping plugin" : "replacing plugin",
                   {{"plugin", key_}, {"pid", record_.pid}, {"file", ends ? record_.file : spec_.file}});
         if (!ends) unhealthy_later();
     }
@@ -326,7 +326,7 @@ void PluginSupervisor::replace_now(Spec spec, Done<void> done) {
         status_.bundled = spec_.bundled;
         status_.reattached = false;
     }
-    set_state(PluginState::Starting, ends ? "is being ended" : "is being replaced");
+    set_state(PluginState::Starting, ends ? "is being stopped" : "is being replaced");
     shut_down([this, ends] {
         if (ends) {
             host_.release(*this, "its plugin is no longer installed or configured");
@@ -432,15 +432,17 @@ void PluginSupervisor::finish_stop(StopKind kind) {
 
 // Of a plugin that is not to come back: its directory and its cgroup.
 void PluginSupervisor::remove_traces() {
-    if (!sweep_directory()) return log::info(kDriverLog, "helpers of a plugin go on without it", {{"plugin", key_}});
+    if (!sweep_directory())
+        return log::info(kDriverLog, "a removed plugin's helper processes are still running",
+                         {{"plugin", key_}});
     if (auto removed = remove_tree(spec_.dir); !removed) {
-        log::warn(kDriverLog, "a plugin's directory stays", {{"error", removed.error().message()}});
+        log::warn(kDriverLog, "cannot remove a plugin's directory", {{"error", removed.error().message()}});
     }
     if (spec_.cgroup.empty()) return;
     auto group = cgroup::Cgroup::open(spec_.cgroup);
     if (!group || !group->exists()) return;
     if (auto removed = group->remove(kSecond); !removed) {
-        log::warn(kDriverLog, "a plugin's cgroup stays",
+        log::warn(kDriverLog, "cannot remove a plugin's cgroup",
                   {{"cgroup", spec_.cgroup}, {"error", removed.error().message()}});
     }
 }

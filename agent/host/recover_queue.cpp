@@ -35,7 +35,7 @@ void RecoverQueue::end() {
     }
     if (suspects > 0)
         log::warn("client.driver_mgr",
-                  "plugin went while it recovered tasks, they are tried last and one at a time now",
+                  "plugin was lost while recovering tasks; retrying those last, one at a time",
                   {{"driver", driver_}, {"tasks", suspects}});
     for (auto& recovery : held) recovery->done(std::move(recovery->answer));
     for (auto& recovery : waiting)

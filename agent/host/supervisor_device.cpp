@@ -26,7 +26,7 @@ void PluginSupervisor::open_device_fingerprint() {
     fingerprint_ = rpc_->device_fingerprint(
         bound([this](std::vector<sdk::DeviceGroup> groups) { take_devices(std::move(groups)); }),
         bound([this](const Status& ended) {
-            if (ended) return no_devices("it says that there are none");
+            if (ended) return no_devices("the plugin reported none");
             const std::string& error = ended.error().message();
             if (ended.error().code() == Code::NotFound || error.find(kDisabled) != error.npos)
                 return no_devices(error);
@@ -65,7 +65,8 @@ void PluginSupervisor::open_device_stats() {
 // The plugin has nothing to look after on this machine: it is not asked again, and need not run.
 void PluginSupervisor::no_devices(const std::string& why) {
     devices_->set_groups({});
-    log::info(kDeviceLog, "device plugin has no devices, it is shut down", {{"plugin", key_}, {"reason", why}});
+    log::info(kDeviceLog, "shutting down a device plugin that has no devices",
+              {{"plugin", key_}, {"reason", why}});
     attempt_timer_.cancel();
     unhealthy_timer_.cancel();
     shut_down([this, why] {

@@ -67,7 +67,7 @@ void PluginSupervisor::begin() {
     auto record = read_record(record_path());
     if (record) return reattach(std::move(*record));
     if (record.error().code() != Code::NotFound) {
-        log::warn(kDriverLog, "the record of a plugin cannot be read, launching a new one",
+        log::warn(kDriverLog, "cannot read a plugin's record; relaunching the plugin",
                   {{"plugin", key_}, {"error", record.error().message()}});
     }
     launch();
@@ -93,13 +93,12 @@ void PluginSupervisor::replace_and_settle(Spec spec, Done<void> done) {
 
 // The recorded process, when it is beyond doubt the one we launched; without an rpc it is of no use to anybody.
 Result<PluginSupervisor::Survivor> PluginSupervisor::find_survivor(const PluginRecord& record) {
-    if (record.boot_id != boot_id_) return make_error(Code::NotFound, "it is from before the last boot");
+    if (record.boot_id != boot_id_) return make_error(Code::NotFound, "it was started before the last boot");
     Survivor out;
     DROVER_TRY(out.pidfd, watch_process_exit(record.pid));
     // The pidfd first, then the comparison: the number cannot be given to another process between the two.
     DROVER_TRY(const uint64_t start_time, process_start_time(record.pid));
-    if (start_time != record.start_time)
-        return make_error(Code::NotFound, "process {} is another one by now", record.pid);
+    if (start_time != record.start_time) return make_error(Code::NotFound, "PID {} was reused", record.pid);
     if (record.address.address.empty()) return out;
     auto rpc = PluginRpc::connect(record.address, limits_, io_);
     if (!rpc) {
@@ -108,7 +107,7 @@ Result<PluginSupervisor::Survivor> PluginSupervisor::find_survivor(const PluginR
         return out;
     }
     if ((*rpc)->peer_pid() != record.peer_pid)
-        return make_error(Code::FailedPrecondition, "process {} answers on its socket, expected {}",
+        return make_error(Code::FailedPrecondition, "its socket is served by PID {}, expected {}",
                           (*rpc)->peer_pid(), record.peer_pid);
     out.rpc = std::move(*rpc);
     return out;
@@ -123,7 +122,7 @@ void PluginSupervisor::reattach(PluginRecord record) {
     }
     auto survivor = find_survivor(record);
     if (!survivor) {
-        log::info(kDriverLog, "plugin is not there any more, launching a new one",
+        log::info(kDriverLog, "plugin is no longer running; relaunching it",
                   {{"plugin", key_}, {"pid", record.pid}, {"reason", survivor.error().message()}});
         forget_process();
         return launch();
@@ -157,7 +156,7 @@ void PluginSupervisor::reattach(PluginRecord record) {
     else if (record_.config_hash != config_hash(spec_))
         stale = "its configuration has changed";
     else if (record_.type == "device")  // many send only what has changed since they told an agent that is gone
-        stale = "device plugins tell all they have only after a start, and no task depends on them";
+        stale = "device plugins are restarted to get a complete fingerprint";
     if (!stale.empty()) {
         log::info(kDriverLog, "shutting down the running plugin",
                   {{"plugin", key_}, {"pid", record_.pid}, {"reason", stale}});
@@ -167,9 +166,10 @@ void PluginSupervisor::reattach(PluginRecord record) {
         limits_.reattach_ns, bound([this](Result<sdk::PluginInfo> info) {
             if (!info)
                 return lost(
-                    fmt::format("did not answer after the agent's restart: {}", info.error().message()));
+                    fmt::format("did not respond after the agent's restart: {}", info.error().message()));
             if (info->name != record_.name)
-                return lost(fmt::format("calls itself \"{}\" now, was \"{}\"", info->name, record_.name));
+                return lost(
+                    fmt::format("reports the name \"{}\", expected \"{}\"", info->name, record_.name));
             if (auto accepted = accept_info(*info); !accepted)
                 return lost(accepted.error().message(), Retry::No);
             log::info(kDriverLog, "reattached to plugin", {{"plugin", key_}, {"pid", record_.pid}});
@@ -240,7 +240,8 @@ bool PluginSupervisor::sweep_directory() {
         if (listened_on(spec_.dir, name)) {
             all = false;
         } else if (auto swept = remove_tree(join_path(spec_.dir, name)); !swept) {
-            log::warn(kDriverLog, "leftover of a plugin stays", {{"error", swept.error().message()}});
+            log::warn(kDriverLog, "cannot remove a plugin's leftover files",
+                      {{"error", swept.error().message()}});
         }
     }
     return all;
@@ -259,7 +260,7 @@ Result<Spawned> PluginSupervisor::spawn() {
         if (group)
             spec.cgroup_files = group->join_files();
         else
-            log::warn(kDriverLog, "plugin stays in the agent's cgroup",
+            log::warn(kDriverLog, "cannot create a plugin's cgroup; it runs in the agent's",
                       {{"plugin", key_}, {"error", group.error().message()}});
     }
     record_ = PluginRecord();
@@ -394,8 +395,8 @@ void PluginSupervisor::driver_ready(ConfigSchema schema, sdk::Capabilities capab
     }
     if (rpc_->says_remote_tasks()) {
         log::warn(kDriverLog,
-                  "plugin says that its tasks run on other machines (remote_tasks), which nothing here acts on: "
-                  "they are treated as this node's own, and placed anew when it is lost",
+                  "ignoring the plugin's remote_tasks capability: "
+                  "its tasks are treated as local, and are rescheduled if this node is lost",
                   {{"plugin", key_}});
     }
     open_fingerprint();
@@ -405,7 +406,8 @@ void PluginSupervisor::driver_ready(ConfigSchema schema, sdk::Capabilities capab
 }
 
 void PluginSupervisor::give_way(const PluginStatus& rival) {
-    std::string reason = fmt::format("waits for {}, which may provide driver \"{}\"", rival.file, record_.name);
+    std::string reason =
+        fmt::format("is waiting for {}, which may provide driver \"{}\"", rival.file, record_.name);
     if (!rival.reason.empty()) reason += ": " + rival.reason;
     answer_replacement(make_error(Code::FailedPrecondition, "{}", reason));
     if (status().reason != reason) set_state(PluginState::Starting, std::move(reason));

@@ -31,13 +31,13 @@ Integrations::Integrations(boost::asio::io_context& io, const ClientOptions& opt
             {.client = consul,
              .path = "/v1/agent/self",
              .read = [cluster = name](const std::string& body) { return consul_attributes(body, cluster); },
-             .consequence = "this node gets no job with services in Consul"});
+             .consequence = "jobs with Consul services are not placed on this node"});
     for (const auto& [name, vault] : options.vaults)
         probes_.push_back(
             {.client = vault,
              .path = "/v1/sys/seal-status",
              .read = [cluster = name](const std::string& body) { return vault_attributes(cluster, body); },
-             .consequence = "this node gets no job that needs Vault"});
+             .consequence = "jobs that need Vault are not placed on this node"});
 }
 
 void Integrations::watch(const std::function<void()>& changed) {

@@ -137,7 +137,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                     return self.after(self.beat_timer, self.delay(self.beat_backoff), &Impl::register_node);
                 }
                 if (!result) return self.beat_failed("heartbeat failed", result.error());
-                if (!self.complaints.empty()) log::info(kComponent, "heartbeats are answered again");
+                if (!self.complaints.empty()) log::info(kComponent, "heartbeats have resumed");
                 self.complaints.clear();
                 self.beat_backoff.reset();
                 self.last_beat = mono_now();
@@ -221,7 +221,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 for (const auto& id : result->removed()) list.erase(id);
                 const uint64_t seen = result->meta().index();
                 if (seen < self.index)
-                    return self.watch_failed(make_error(Code::Unavailable, "the server lags behind"));
+                    return self.watch_failed(make_error(Code::Unavailable, "the server's state is stale"));
                 if (result->volumes_wait() && self.callbacks.volumes_wait) self.callbacks.volumes_wait();
                 if (self.callbacks.prefetches)
                     self.callbacks.prefetches({result->prefetches().begin(), result->prefetches().end()});
@@ -267,7 +267,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                     return self.fetch(std::move(list), seen, std::move(ids), std::move(fetched));
                 if (!ids.empty())
                     return self.watch_failed(
-                        make_error(Code::Unavailable, "{} is not there any more, or not yet", ids[0]));
+                        make_error(Code::Unavailable, "the server did not return allocation {}", ids[0]));
                 self.apply(std::move(list), seen, std::move(fetched));
             });
     }
@@ -288,7 +288,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
             log::warn(kComponent, "servers do not know this node; registering again");
             after(beat_timer, 0, &Impl::register_node);
         } else {
-            log::debug(kComponent, "cannot ask for allocations", {{"error", error.message()}});
+            log::debug(kComponent, "cannot fetch allocations", {{"error", error.message()}});
         }
         after(watch_timer, delay(watch_backoff), &Impl::watch);
     }

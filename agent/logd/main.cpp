@@ -44,7 +44,7 @@ int main(int argc, char** argv) {
     ::closefrom(3);
     if (keeper || output) {
         int started[2];
-        if (::pipe2(started, O_CLOEXEC) != 0) return say("drover-logd: cannot make a pipe\n");
+        if (::pipe2(started, O_CLOEXEC) != 0) return say("drover-logd: cannot create a pipe\n");
         home.starter = started[1];
         if (::fork() != 0) {
             ::close(started[1]);
@@ -60,7 +60,7 @@ int main(int argc, char** argv) {
     home.fd = ::open(home.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (home.fd < 0) return say("drover-logd: cannot open its directory\n");
     home.streams = ::openat(home.fd, logd::kStreamsFile, O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (home.streams < 0) return say("drover-logd: cannot open the file of its streams\n");
+    if (home.streams < 0) return say("drover-logd: cannot open its stream table\n");
     int null_fd = ::open("/dev/null", O_RDWR | O_CLOEXEC);
     for (int fd = 0; fd <= 2; ++fd) ::dup2(null_fd, fd);
     ::close(null_fd);

@@ -123,7 +123,7 @@ class Worker {
         set_polled(entry, trouble == 0);
         if (trouble != entry.told_trouble && (trouble != 0 || moved > 0)) {
             entry.told_trouble = trouble;
-            note(home_, "worker", trouble ? "cannot write logs of" : "writes again logs of",
+            note(home_, "worker", trouble ? "cannot write logs of" : "resumed writing logs of",
                  entry.stream->fifo_path().c_str(), trouble);
             for (Connection& connection : server_.connections())
                 if (connection.watching) server_.send(connection, describe(entry, 0));

@@ -62,7 +62,7 @@ Result<struct stat> make_fifo(const std::string& path) {
     struct stat st {};
     if (::lstat(path.c_str(), &st) != 0) return Error::from_errno(fmt::format("stat {}", path));
     if (!S_ISFIFO(st.st_mode))
-        return make_error(Code::InvalidArgument, "{}: is there already and is not a FIFO", path);
+        return make_error(Code::InvalidArgument, "{}: already exists and is not a FIFO", path);
     return st;
 }
 

@@ -86,14 +86,14 @@ struct LogdClient::Impl {
             const int64_t left = deadline - mono_now();
             pollfd item{fd, POLLIN, 0};
             if (left <= 0 || ::poll(&item, 1, static_cast<int>(left / kMillisecond + 1)) == 0)
-                return make_error(Code::DeadlineExceeded, "logd did not answer in time");
+                return make_error(Code::DeadlineExceeded, "logd did not respond in time");
             ssize_t n = ::recv(fd, reinterpret_cast<char*>(&reply) + got, sizeof reply - got, 0);
             if (n < 0 && errno == EINTR) continue;
-            if (n <= 0) return make_error(Code::Unavailable, "logd has gone away");
+            if (n <= 0) return make_error(Code::Unavailable, "logd closed the connection");
             got += static_cast<size_t>(n);
         }
         if (reply.magic != logd::kFrameMagic)
-            return make_error(Code::DataLoss, "logd sent something that is not a reply");
+            return make_error(Code::DataLoss, "logd sent a malformed response");
         return reply;
     }
     using Keys = std::array<uint32_t, 2>;
@@ -117,13 +117,13 @@ struct LogdClient::Impl {
             if (fd && send(fd.get(), request)) {
                 auto reply = receive(fd.get(), mono_now() + answer_ns + kSecond);
                 if (reply && reply->id != request.id)  // what an earlier user of the connection did not wait for
-                    reply = make_error(Code::Unavailable, "logd answered another request");
+                    reply = make_error(Code::Unavailable, "logd responded to a different request");
                 if (reply) put_idle(name, std::move(fd));
                 if (reply || reply.error().code() != Code::Unavailable) return reply;
             }
             if (used_before) continue;  // perhaps only that connection is dead
             if (mono_now() > deadline || stopped)
-                return make_error(Code::Unavailable, "logd does not answer ({})", name);
+                return make_error(Code::Unavailable, "logd is not responding ({})", name);
             if (Status running = ensure_running(); !running) return std::move(running).error();
             sys::nap_ms(2);
         }
@@ -177,7 +177,7 @@ Status LogdClient::Impl::ensure_running() {
         DROVER_CHECK(spawn());
         spawned_at = mono_now();
     }
-    return make_error(Code::Unavailable, "{} was started and does not answer; see {}", options.binary,
+    return make_error(Code::Unavailable, "{} was started but is not responding; see {}", options.binary,
                       join_path(options.state_dir, logd::kNoteFile));
 }
 
@@ -291,7 +291,7 @@ Result<std::unique_ptr<LogdClient>> LogdClient::open(LogdOptions options) {
                             ::stat(fmt::format("/proc/{}/exe", found.pid).c_str(), &theirs) == 0 &&
                             (ours.st_dev != theirs.st_dev || ours.st_ino != theirs.st_ino);
     if (found.version != logd::kWireVersion || other_file) {
-        log::info("client.logd", "replacing the log keeper of another build", {{"pid", found.pid}});
+        log::info("client.logd", "replacing a log keeper from a different build", {{"pid", found.pid}});
         // A task of a driver on Nomad's executor has its FIFO open for writing only: without a reader it would get
         // SIGPIPE.
         std::vector<UniqueFd> held;
@@ -409,7 +409,7 @@ Status LogdClient::shutdown() {
                 if (auto one = impl_->connect(socket); one)
                     static_cast<void>(Impl::send(one->get(), impl_->frame(logd::Request::Stop)));
             if (mono_now() > deadline)
-                return make_error(Code::DeadlineExceeded, "logd does not end ({} is held)", name);
+                return make_error(Code::DeadlineExceeded, "logd did not exit ({} is still locked)", name);
         }
     }
     if (!impl_->options.cgroup.empty() && cgroup::mounted().version != cgroup::Version::None) {

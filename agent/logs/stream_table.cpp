@@ -21,10 +21,11 @@ Status StreamTable::open(const std::string& path) {
         if (!wrong) {
             LogStream stream = to_stream(found.view);
             if (slots_.try_emplace(stream.id, Slot{key, stream}).second) continue;
-            wrong = "stream: there twice";
+            wrong = "stream: duplicate ID";
         }
         if (!free) {
-            log::warn("client.logd", "a log stream is forgotten", {{"slot", key}, {"error", wrong}});
+            log::warn("client.logd", "discarding an invalid log stream record",
+                      {{"slot", key}, {"error", wrong}});
             DROVER_CHECK(clear(key));
         }
         free_.push_back(key);
@@ -52,7 +53,7 @@ Result<uint32_t> StreamTable::put(const LogStream& stream, const struct stat& fi
     if (n == static_cast<ssize_t>(bytes.size())) return key;
     const int failed = n < 0 ? errno : ENOSPC;
     if (is_new && clear(key)) release(stream.id);
-    return Error::from_errno(fmt::format("write down log stream {}", stream.id), failed);
+    return Error::from_errno(fmt::format("record log stream {}", stream.id), failed);
 }
 
 Status StreamTable::clear(uint32_t key) {

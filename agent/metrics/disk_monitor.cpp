@@ -97,8 +97,8 @@ bool DiskMonitor::check_free_space() {
         if (!now) largest_.clear();
     }
     if (now == before) return now;
-    log::warn("client",
-              now ? "the disk is nearly full; taking no new work" : "the disk has free space again");
+    log::warn("client", now ? "the disk is nearly full; accepting no new allocations"
+                            : "the disk has free space again");
     pressure_changed_();
     return now;
 }

@@ -141,7 +141,7 @@ struct AllocNetworks::Record {
         try {
             const auto json = parse_json_or_throw(text);
             if (json.at("version").get<int>() != kRecordVersion)
-                return make_error(Code::DataLoss, "{}: version {} is not known", path,
+                return make_error(Code::DataLoss, "{}: unknown version {}", path,
                                   dump_json_or_throw(json.at("version")));
             Record record;
             record.boot_id = json.at("boot_id").get<std::string>();
@@ -237,7 +237,8 @@ Result<AllocNetworks::Lock> AllocNetworks::lock(const std::string& alloc_id) con
     for (const auto deadline = mono_now() + kCniCallNs; ::flock(file.get(), LOCK_EX | LOCK_NB) != 0;) {
         if (errno != EWOULDBLOCK && errno != EINTR) return Error::from_errno(path);
         if (mono_now() > deadline) {
-            log::warn("client.network", "what a CNI plugin called by an earlier agent has started still runs",
+            log::warn("client.network",
+                      "a CNI plugin process from before the agent's restart is still running",
                       {{"alloc_id", alloc_id}});
             break;
         }
@@ -446,7 +447,7 @@ Status AllocNetworks::detach(const std::string& alloc_id) const {
     if (!record) {
         // Not readable (a record is never half written): what can be removed by name is.
         if (record.error().code() == Code::NotFound) return {};
-        log::error("client.network", "network record lost", {{"error", record.error().message()}});
+        log::error("client.network", "cannot read a network record", {{"error", record.error().message()}});
         return net::detach(alloc_id);
     }
     if (!record->builtin && !record->config) return {};

@@ -69,7 +69,8 @@ Json Config::to_json() const {
 
 Result<Config> Config::parse(std::string_view text) {
     auto json = try_parse_json(text);
-    if (!json.is_object()) return make_error(Code::InvalidArgument, "a CNI configuration is a JSON object");
+    if (!json.is_object())
+        return make_error(Code::InvalidArgument, "a CNI configuration must be a JSON object");
     Config config;
     config.version = text_at(json, "cniVersion");
     config.name = text_at(json, "name");
@@ -120,7 +121,7 @@ Result<std::string> Runner::find(const std::string& type) const {
         auto path = join_path(dir, type);
         if (!dir.empty() && ::access(path.c_str(), X_OK) == 0) return path;
     }
-    return make_error(Code::NotFound, "CNI plugin {:?} is in none of {}", type, join(path_, ":"));
+    return make_error(Code::NotFound, "CNI plugin {:?} was not found in {}", type, join(path_, ":"));
 }
 
 Result<Json> Runner::call(const char* command, const Config& config, const Json& plugin,
@@ -150,7 +151,7 @@ Result<Json> Runner::call(const char* command, const Config& config, const Json&
     if (done->exit_code == 0) {
         if (done->output.empty()) return Json();
         if (output.is_discarded())
-            return make_error(Code::Unknown, "plugin {:?} answered what is no JSON", type);
+            return make_error(Code::Unknown, "plugin {:?} returned invalid JSON", type);
         return output;
     }
     auto why = output.is_object() ? text_at(output, "msg") : std::string(trim(done->error_output));
@@ -169,10 +170,9 @@ Status Runner::settle_version(Config& config) const {
         return version_numbers(version) > newest;
     });
     if (versions.empty())
-        return make_error(
-            Code::FailedPrecondition,
-            "CNI configuration {:?} is for the versions {}; the newest that drover speaks is {}", config.name,
-            offered, kNewestVersion);
+        return make_error(Code::FailedPrecondition,
+                          "CNI configuration {:?} lists the versions {}; drover supports versions up to {}",
+                          config.name, offered, kNewestVersion);
     for (const auto& plugin : config.plugins) {
         DROVER_TRY(const auto answer, call("VERSION", config, plugin, {}, Json()));
         const auto spoken =
@@ -183,8 +183,8 @@ Status Runner::settle_version(Config& config) const {
         if (versions.empty())
             return make_error(
                 Code::FailedPrecondition,
-                "CNI configuration {:?} is for the versions {}; plugin {:?} speaks {}, and no version is "
-                "left that all plugins do",
+                "CNI configuration {:?} lists the versions {}, and plugin {:?} supports {}; no version is "
+                "supported by all of its plugins",
                 config.name, offered, text_at(plugin, "type"), join(spoken, ", "));
     }
     config.version = versions.front();

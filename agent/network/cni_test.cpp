@@ -41,7 +41,7 @@ TEST_F(CniTest, ConfigurationsByName) {
     // Which of those that cannot be used it may have been is said.
     EXPECT_EQ(find_config(dir_, "n").error().message(),
               "no CNI configuration named \"n\" in " + dir_ + "; " + dir_ +
-                  "/30-broken.conflist: a CNI configuration is a JSON object; " + dir_ +
+                  "/30-broken.conflist: a CNI configuration must be a JSON object; " + dir_ +
                   "/40-evil.conf: each plugin of CNI configuration \"e\" needs a \"type\"");
 }
 
@@ -96,9 +96,10 @@ TEST_F(CniTest, OfSeveralVersionsTheHighestThatAllSpeakIsUsed) {
         EXPECT_EQ(Json::parse(text(name))["cniVersion"], "0.4.0") << name;
     EXPECT_EQ(Config::parse(both.to_json().dump())->version, "0.4.0");  // as it is kept for the removal
     auto none = Config::parse(R"({"cniVersion":"1.0.0","cniVersions":["1.1.0"],"name":"n","type":"old"})");
-    EXPECT_EQ(runner().settle_version(*none).error().message(),
-              "CNI configuration \"n\" is for the versions 1.1.0, 1.0.0; plugin \"old\" speaks 0.3.1, 0.4.0, "
-              "and no version is left that all plugins do");
+    EXPECT_EQ(
+        runner().settle_version(*none).error().message(),
+        "CNI configuration \"n\" lists the versions 1.1.0, 1.0.0, and plugin \"old\" supports 0.3.1, 0.4.0; "
+        "no version is supported by all of its plugins");
 }
 
 TEST_F(CniTest, AFailureUndoesWhatWasDoneAndSaysWhy) {
@@ -113,11 +114,11 @@ TEST_F(CniTest, AFailureUndoesWhatWasDoneAndSaysWhy) {
     EXPECT_EQ(text("log"), "ADD\ntwo ADD\ntwo DEL\nDEL\n");
     auto missing = Config::parse(R"({"cniVersion":"0.4.0","name":"n","type":"three"})");
     EXPECT_EQ(runner().add(*missing, {.container_id = "id", .netns = "/x"}).error().message(),
-              "CNI plugin \"three\" is in none of /nosuch:" + dir_);
+              "CNI plugin \"three\" was not found in /nosuch:" + dir_);
     plugin("garbage", "echo hello");
     auto garbage = Config::parse(R"({"cniVersion":"0.4.0","name":"n","type":"garbage"})");
     EXPECT_EQ(runner().add(*garbage, {.container_id = "id", .netns = "/x"}).error().message(),
-              "plugin \"garbage\" answered what is no JSON");
+              "plugin \"garbage\" returned invalid JSON");
 }
 
 TEST_F(CniTest, APluginThatHangsIsKilledAndUndone) {

@@ -37,7 +37,7 @@ class SessionEnd {
     void deliver() {
         if (!last_ || !reader_) return;
         std::exchange(reader_,
-                      nullptr)(std::exchange(*last_, Error(Code::OutOfRange, "the session is over")));
+                      nullptr)(std::exchange(*last_, Error(Code::OutOfRange, "the session has ended")));
     }
 
     std::optional<Result<ports::ExecOutput>> last_;

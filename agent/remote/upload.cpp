@@ -22,7 +22,7 @@ Result<std::vector<std::string>> upload_path(const ports::UploadRequest& request
     auto parts = split(request.path, '/');
     std::erase_if(parts, [](const std::string& part) { return part.empty() || part == "."; });
     if (parts.size() > kUploadPartsMax)
-        return make_error(Code::InvalidArgument, "the path has {} parts; at most {}", parts.size(),
+        return make_error(Code::InvalidArgument, "the path has {} components; the limit is {}", parts.size(),
                           kUploadPartsMax);
     const auto has = [](const auto& list, const std::string& one) {
         return std::find(list.begin(), list.end(), one) != list.end();
@@ -95,7 +95,7 @@ class Upload {
 
     void read(SessionEnd::Reader done) { end_.await(std::move(done)); }
     void write(const ports::ExecInput& input, const std::function<void(Status)>& done) {
-        if (end_.reached()) return done(Error(Code::OutOfRange, "the upload is over"));
+        if (end_.reached()) return done(Error(Code::OutOfRange, "the upload has ended"));
         Status status = append(input.stdin_bytes);
         if (status && input.stdin_closed) status = commit();
         if (!status || input.stdin_closed) {
@@ -149,7 +149,7 @@ Result<std::unique_ptr<ports::ExecSession>> receive_upload(const std::string& al
                                                            boost::asio::thread_pool& pool) {
     DROVER_TRY(auto parts, upload_path(request, tasks));
     if (request.size > kUploadBytesMax)
-        return make_error(Code::InvalidArgument, "the file has {} bytes; an upload has at most {}",
+        return make_error(Code::InvalidArgument, "the file has {} bytes; the upload limit is {}",
                           request.size, kUploadBytesMax);
     auto upload = std::make_shared<Upload>(pool, request);
     const auto user = upload_user(alloc_dir, tasks, parts.front());

@@ -36,7 +36,7 @@ std::shared_ptr<void> NodeServices::hold() const {
 void NodeServices::settle(int64_t timeout_ns) const {
     for (const auto& [cluster, consul] : consuls)
         if (!consul->settle(timeout_ns))
-            log::warn("client.services", "Consul does not answer, and may still have services of this node",
+            log::warn("client.services", "Consul is unreachable, and may still list this node's services",
                       {{"cluster", cluster}});
 }
 

@@ -200,9 +200,9 @@ Result<ResolvedService> resolve_service(const model::Service& written, const Wor
         return std::move(error).context(fmt::format("service {:?}", service.name()));
     };
     if (!model::is_service_name(service.name()))
-        return failed(
-            make_error(Code::InvalidArgument,
-                       "its name has to be 1 to 63 letters, digits or \"-\", which is not first or last"));
+        return failed(make_error(
+            Code::InvalidArgument,
+            "its name must be 1 to 63 letters, digits or hyphens, and must not begin or end with a hyphen"));
     auto endpoint = find_endpoint(workload, service.address_mode(), service.address(), service.port_label());
     if (!endpoint) return failed(std::move(endpoint).error());
 

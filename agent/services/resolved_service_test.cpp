@@ -145,7 +145,7 @@ TEST_F(ResolvedServiceTest, InterpolatesAllFields) {
     EXPECT_EQ(made->checks[0].run.path, "/dc1/health");
     EXPECT_EQ(made->checks[0].run.headers, (http::Headers{{"X-From", "dc1"}}));
     service.set_name("shop.${NOMAD_DC}");
-    EXPECT_NE(address().find("its name has to be"), std::string::npos);
+    EXPECT_NE(address().find("its name must be"), std::string::npos);
 }
 
 TEST_F(ResolvedServiceTest, CanariesHaveTagsOfTheirOwn) {

@@ -59,14 +59,14 @@ Status make_tables(Sqlite& db, Durability durability) {
 }
 
 Error newer(std::string_view what, uint64_t found) {
-    return make_error(Code::FailedPrecondition, "{} has format {}, this agent knows up to {}", what, found,
-                      kFileFormat);
+    return make_error(Code::FailedPrecondition, "{} has format {}, but this agent supports formats up to {}",
+                      what, found, kFileFormat);
 }
 
 // A record that cannot be parsed costs its allocation alone: that begins anew, like all of them after a corrupt file.
 void leave_out(const std::string& alloc_id, Store::Contents& contents) {
     contents.allocs.erase(alloc_id);
-    log::error(kComponent, "what is stored of an allocation cannot be read, it is left out", {{"alloc", alloc_id}});
+    log::error(kComponent, "skipping an allocation whose stored state cannot be read", {{"alloc", alloc_id}});
 }
 
 Status load_allocs(Sqlite& db, Store::Contents& contents) {
@@ -215,7 +215,7 @@ class Store::Impl {
         while (true) {
             auto status = commit(batch);
             if (status) {
-                if (complained) log::info(kComponent, "state is written again");
+                if (complained) log::info(kComponent, "state can be written again");
                 return true;
             }
             (void)db_.exec("ROLLBACK");

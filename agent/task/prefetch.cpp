@@ -155,8 +155,9 @@ void prefetch_task(const TaskRunner::Deps& deps, const TaskPrefetch& prefetch, c
             const bool unresolved =
                 decoded ? decoded->find("${") != std::string::npos : !plugin_lost(decoded.error());
             if (unresolved && model::has_runtime_variables(*context->task))
-                return done(make_error(Code::Unimplemented,
-                                       "its name or credentials use a variable that is not known earlier"));
+                return done(make_error(
+                    Code::Unimplemented,
+                    "its name or credentials use a variable that is only known when the task starts"));
             if (!decoded) return done(std::move(decoded).error());
             const bool uses_old_secret = std::ranges::any_of(
                 secrets, [&](const std::string& value) { return decoded->find(value) != std::string::npos; });

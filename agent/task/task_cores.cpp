@@ -43,7 +43,7 @@ void TaskRunner::confine() {
             return self.confined_to_.reset();  // try again when the driver plugin is back
         if (!status && self.cores_ && self.confined_to_ != "")
             log::warn(
-                kTaskLog, "a task may run on cores that others have reserved",
+                kTaskLog, "a task may run on cores that other tasks have reserved",
                 {{"alloc_id", self.alloc_->id()}, {"task", self.name_}, {"error", status.error().message()}});
         self.confine();
     });

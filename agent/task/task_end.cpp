@@ -64,8 +64,10 @@ void TaskRunner::release_all() {
                for (const char* folder : {"/secrets", "/private"})
                    if (auto gone = unmount_memory(alloc_dir, name + folder);
                        !gone && gone.error().code() != Code::NotFound)
-                       log::warn(kTaskLog, "secrets stay until the allocation goes",
-                                 {{"of", id}, {"error", gone.error().message()}});
+                       log::warn(
+                           kTaskLog,
+                           "cannot unmount a task's secrets; they remain until the allocation is removed",
+                           {{"of", id}, {"error", gone.error().message()}});
                if (logd) {
                    if (auto removed = logd->remove({id + "/stdout", id + "/stderr"}))
                        remove_fifos(fifo_dir, name);

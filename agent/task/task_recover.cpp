@@ -73,7 +73,8 @@ std::shared_ptr<TaskContext> TaskRunner::context_of_running(sdk::Capabilities ca
     for (const auto& hook : deps_.hooks) {
         if (!hook.again_to_recover) continue;
         if (auto status = hook.run(*context); !status)
-            log::debug(kTaskLog, "config of a running task", {{"error", status.error().message()}});
+            log::debug(kTaskLog, "cannot rebuild the config of a running task",
+                       {{"error", status.error().message()}});
     }
     context->add_devices(from_record(machine_->record().devices()));
     restore_start_environment(deps_.tokens->secrets(), *context);

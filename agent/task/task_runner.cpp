@@ -439,8 +439,8 @@ void TaskRunner::when_connected(std::function<void()> then) {
             if (!found) {  // it may be installed again
                 if (!std::exchange(self->absence_told_, true))
                     self->input(task_event::Note{events::driver_message(
-                        unix_now(),
-                        fmt::format("Left alone until its driver is there again: {}", found.error().message()))});
+                        unix_now(), fmt::format("Task is unmanaged until its driver is available again: {}",
+                                                found.error().message()))});
                 return self->when_connected(std::move(then));
             }
             const uint64_t serial = ++self->connected_serial_;

@@ -33,7 +33,7 @@ Result<std::string> make_task_scope(const std::string& cgroup_parent, const std:
     const auto group = cgroup::Cgroup::create(path, limits, layout);
     if (group) return group->unified_dir();
     if (!cpus.empty()) return group.error();
-    log::warn(kTaskLog, "a task's driver gets no cgroup for it",
+    log::warn(kTaskLog, "cannot create a cgroup for a task",
               {{"alloc_id", alloc_id}, {"task", task}, {"error", group.error().message()}});
     return std::string();
 }

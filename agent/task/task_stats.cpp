@@ -11,7 +11,7 @@ constexpr int64_t kStatsFirstNs = 2 * kStatsIntervalNs;  // whoever asks waits s
 constexpr int64_t kStatsKeepNs = 30 * kSecond;  // the stream closes so long after the last question
 
 Error no_statistics() {
-    return Error(Code::Unavailable, "the driver gives no statistics");
+    return Error(Code::Unavailable, "the driver reports no statistics");
 }
 
 }  // namespace

@@ -92,7 +92,7 @@ class ConsulQuery : public std::enable_shared_from_this<ConsulQuery> {
         else if (absent && question_.kind == Dependency::Kind::ConsulKeys)
             result.text = "[]";
         else if (absent)
-            return end(0, make_error(Code::NotFound, "Consul answers 404: {}", trim(answer->body)));
+            return end(0, make_error(Code::NotFound, "Consul returned 404: {}", trim(answer->body)));
         const bool waited = index_ == 0 || index != index_ || mono_now() - began_ns_ > kSecond;
         if (waited && (index > 0 || index_ == 0)) return end(index < index_ ? 0 : index, std::move(result));
         timer_.expires_after(index > 0 ? kPause : kPollPause);

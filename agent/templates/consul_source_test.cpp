@@ -82,7 +82,7 @@ TEST_F(ConsulSourceTest, DistinguishesMissingFromDenied) {
     EXPECT_EQ(fetch(server, {.kind = Kind::ConsulKey, .name = "none"}), "3: absent");
     EXPECT_EQ(fetch(server, {.kind = Kind::ConsulKeys, .name = "none"}), "3: []");
     EXPECT_EQ(fetch(server, {.kind = Kind::ConsulKey, .name = "secret"}),
-              "Consul answers 403: Permission denied");
+              "Consul returned 403: Permission denied");
 }
 
 TEST_F(ConsulSourceTest, NodeDefaultsToTheLocalOne) {

@@ -147,7 +147,7 @@ class ArtifactFaults(unittest.TestCase):
             with self.subTest(expected):
                 events = self.fetch(f"{source}/denied", {"denied": [fault]}, "failed")
                 self.assertIn(expected, events)
-                self.assertNotIn("there is no object", events)
+                self.assertNotIn("no object or folder", events)
 
     def test_checksum_file_in_the_options(self) -> None:
         self.fetch(f"{self.storage.url}/b/file", {"SUMS": [(503, "", {})]},

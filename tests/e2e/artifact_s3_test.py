@@ -50,7 +50,7 @@ class S3(unittest.TestCase):
             self.assertEqual(self.fetch("default", f"{other}/a%20dir", **keys), "escaped")
             self.assertEqual(self.fetch("default", f"{ours}/many/", **keys), "x" * len(PAGED))
             self.assertEqual(self.fetch("default", f"{ours}/empty", **keys), "(empty)")
-            self.assertIn('there is no object "none"', self.fetch("default", f"{ours}/none", **keys))
+            self.assertIn('no object or folder "none"', self.fetch("default", f"{ours}/none", **keys))
         with self.subTest("an allowed namespace uses the instance role or a profile"):
             self.assertEqual(self.fetch("prod", f"{ours}/file", checksum=checksum), "content")
             self.assertEqual(self.fetch("prod", f"{ours}/file", aws_profile="good"), "content")

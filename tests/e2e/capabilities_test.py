@@ -150,7 +150,7 @@ plugin "drover-driver-mock" {{
                                ReschedulePolicy={"Attempts": 0, "Unlimited": False}))
         alloc = self.agent.wait_status("j", "failed")[0]["ID"]
         events = self.agent.get("/v1/allocation/" + alloc)["TaskStates"]["t"]["Events"]
-        self.assertTrue(any("holds the allocations' directories" in e["DisplayMessage"] for e in events), events)
+        self.assertTrue(any("contains the allocation directories" in e["DisplayMessage"] for e in events), events)
 
     def test_unveiled_paths_and_a_user_made_for_the_task(self):
         self.start('fs_isolation = "unveil"\n dynamic_workload_users = true',

@@ -129,7 +129,7 @@ consul {{
         self.proxy.stop()
         agent.cli("job", "stop", "old")
         agent.wait_status("old", "complete")
-        wait_for("the outage is logged", lambda: "Consul does not answer" in agent.log())
+        wait_for("the outage is logged", lambda: "Consul is unreachable" in agent.log())
         [check] = consul.checks("web-script")
         consul.put(f"/v1/agent/check/fail/{check['CheckID']}")  # simulates the expiry of the check's TTL
         self.wait_statuses("web-script", "critical")
@@ -148,13 +148,13 @@ consul {{
         self.wait_statuses("web", "passing")
         before = self.server()
         consul.stop()
-        wait_for("the log says so", lambda: "Consul does not answer" in agent.log())
+        wait_for("the log says so", lambda: "Consul is unreachable" in agent.log())
         consul.erase_services()
         consul.start()
         self.wait_statuses("web", "passing")
         self.wait_statuses("web-script", "warning")
         self.assertEqual(self.server(), before)
-        told = [agent.log().count(text) for text in ("Consul does not answer", "Consul answers again")]
+        told = [agent.log().count(text) for text in ("Consul is unreachable", "Consul is reachable again")]
         self.assertEqual(told, [1, 1])
         self.assertNotIn(consul.token, agent.log())
 

@@ -98,7 +98,7 @@ class Credentials(unittest.TestCase):
         vault.update_role(token_period="1h")
         vault.put("/v1/sys/quotas/rate-limit/login", {"path": "auth/jwt-nomad/", "rate": 1, "interval": "1h"})
         agent.run_job(job("many", [task(Vault=ROLE)], count=3, **NO_RETRY))
-        wait_for("a limited login", lambda: "answers 429" in self.events(agent, "many"))
+        wait_for("a limited login", lambda: "returned 429" in self.events(agent, "many"))
         vault.request("DELETE", "/v1/sys/quotas/rate-limit/login")
         self.assertNotIn("failed", self.events(agent, "many"))
         wait_for("a limited renewal", lambda: "renew-self" in agent.log())

@@ -185,10 +185,10 @@ class Handover(unittest.TestCase):
     def test_events_and_a_warning_announce_empty_disks(self) -> None:
         self.gate.touch()
         sticky = {"SizeMB": 110, "Sticky": True}
-        self.wait_event(self.submit(0, "a", EphemeralDisk=sticky), "empty disk: this allocation replaces no other")
+        self.wait_event(self.submit(0, "a", EphemeralDisk=sticky), "empty disk: there is no previous allocation")
         self.wait_journal("start 0")
         self.wait_event(self.submit(1, "b", EphemeralDisk=sticky), "ephemeral_disk.migrate is not set")
-        self.wait_event(self.submit(2, "b", EphemeralDisk=sticky, Update={"Canary": 1}), "empty disk: a canary")
+        self.wait_event(self.submit(2, "b", EphemeralDisk=sticky, Update={"Canary": 1}), "empty disk: this is a canary")
         again = self.server.put("/v1/jobs", {"Job": self.server.get("/v1/job/db")})
         self.assertIn("has canaries and a sticky ephemeral_disk", again["Warnings"])
 

@@ -131,7 +131,7 @@ class ImageUpdates(unittest.TestCase):
         server = self.job["TaskGroups"][0]["Tasks"][0]
         server["Templates"] = [{"DestPath": "secrets/env", "Envvars": True, "EmbeddedTmpl": f"P={AUTH['password']}"}]
         server["Config"]["auth"] = [AUTH | {"password": "${P}"}]
-        self.assert_update_defers_the_pull("not known earlier")
+        self.assert_update_defers_the_pull("only known when the task starts")
 
     def test_a_new_template_overrides_a_placeholder(self) -> None:
         self.begin("placeholder", "oci", Env={"TAG": "unset"})

@@ -269,7 +269,7 @@ time.sleep(3600)""")
           }
         }""", main="", name="door").replace("network {", 'restart {\n delay = "200ms"\n attempts = 999\n }\n network {')
         self.agent.cli("job", "run", "-detach", self.agent.job_file(text))
-        wait_for("the reason", lambda: "exits with 1: no such proxy" in str(self.agent.allocs("door")))
+        wait_for("the reason", lambda: "exited with code 1: no such proxy" in str(self.agent.allocs("door")))
         os.remove(broken)
         self.logs(self.agent.wait_running("door", 1)[0], "connect-ingress-door", '"gateway": "ingress"')
         self.assertEqual(self.proxy.bodies("/v1/config"), [

@@ -355,10 +355,10 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
             f.write("[]")
         broken = os.path.join(OWN, "later-broken.conflist")
         for mode, more, expected in (
-                ("cni/unplugged", {}, [f'CNI plugin "nosuchplugin" is in none of {CNI_PATH}:{OWN}']),
+                ("cni/unplugged", {}, [f'CNI plugin "nosuchplugin" was not found in {CNI_PATH}:{OWN}']),
                 ("cni/refusing", {}, ['CNI network "refusing": plugin "refuses": out of luck; every day']),
                 ("cni/later-broken", {}, [f'no CNI configuration named "later-broken" in {OWN}',
-                                          f"{broken}: a CNI configuration is a JSON object"]),
+                                          f"{broken}: a CNI configuration must be a JSON object"]),
                 ("bridge", {"Hostname": "a b${NOMAD_ALLOC_INDEX}"},
                  ['network.hostname: expected a DNS name, found "a b0" (from "a b${NOMAD_ALLOC_INDEX}")'])):
             with self.subTest(mode=mode):

@@ -164,7 +164,7 @@ class Volumes(WithPlugins):
         self.assertIn("no disk", self.volume("unavailable")["Error"])
         self.assertEqual(agent.allocs("db")[0]["ClientStatus"], "running")
         agent.cli("alloc", "restart", alloc, ok=False)
-        self.assertIn('volume "data" could not be made again', self.failure("db"))
+        self.assertIn('volume "data" could not be restored', self.failure("db"))
 
         agent.kill9()
         for gone in (self.plugin + ".fail", agent.data_dir + "/client/volumes-boot-id"):

@@ -93,7 +93,7 @@ vault {{
         wait_for("Vault is known", lambda: self.attributes().get("vault.version") == vault.version)
         vault.seal()
         agent.cli("job", "run", "-detach", agent.job_file(JOB))
-        wait_for("the task waits", lambda: "Waiting for a Vault token: Vault answers 503: Vault is sealed" in
+        wait_for("the task waits", lambda: "Waiting for a Vault token: Vault returned 503: Vault is sealed" in
                  self.events())
         vault.unseal()
         [task] = agent.wait_processes("^sleep 4721", 1)
@@ -120,7 +120,7 @@ vault {{
         vault.stop()
         agent.kill9()
         agent.start()
-        wait_for("the log says so", lambda: "Vault does not answer" in agent.log())
+        wait_for("the log says so", lambda: "Vault is unreachable" in agent.log())
         vault.start()
         wait_for("the token is renewed", lambda: vault.lookup(token)["ttl"] > 40, every=0.2)
         self.assertEqual((vault.token_accessors(), self.files()), ([accessor], made))

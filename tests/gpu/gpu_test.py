@@ -143,7 +143,8 @@ class EightH200(Machines):
         gpu, instance = (self.logs(agent, alloc).split()[0] for alloc in (whole, part))
         self.change(agent, f"uuid={gpu} ", f"uuid={gpu} xid=79 ")
         self.change(agent, f"uuid={instance} ", "uuid=MIG-new ")
-        for name, lost, why in (("whole", gpu, "the driver has reported Xid 79"), ("slice", instance, "it is gone")):
+        for name, lost, why in (("whole", gpu, "the driver has reported Xid 79"),
+                                ("slice", instance, "the device no longer exists")):
             failed, = agent.wait_status(name, "failed")
             events = {event["Type"]: event["DisplayMessage"] for event in failed["TaskStates"]["t"]["Events"]}
             self.assertIn(f"[{lost}]: {why}", events["Device Failed"])

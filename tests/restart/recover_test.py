@@ -95,7 +95,7 @@ class Recover(unittest.TestCase):
         self.assertGreater(found["Launches"], 5)
         self.expect_others_as_they_were()
         self.assertEqual(self.plugin()["PID"], found["PID"])
-        self.assertRegex(self.agent.log(), "they are tried last and one at a time now: driver=mock_driver")
+        self.assertRegex(self.agent.log(), "retrying those last, one at a time: driver=mock_driver")
 
     def test_a_recovery_that_is_never_answered(self):
         self.begin(hang_at="RecoverTask")
@@ -115,7 +115,7 @@ class Recover(unittest.TestCase):
         self.agent.start()
         wait_for("another one", lambda: self.plugin().get("State") == "healthy" and self.plugin()["PID"] != pid)
         self.assertNotIn(pid, self.agent.find_processes("drover-driver-mock"))
-        self.assertIn("did not answer after the agent's restart", self.agent.log())
+        self.assertIn("did not respond after the agent's restart", self.agent.log())
         self.expect_others_as_they_were()
 
 

@@ -203,7 +203,7 @@ class Survival(unittest.TestCase):
             pids = self.begin()
             self.kill(rf"drover-driver-{name}( |$)")
             self.check_all_well(pids)
-        self.assertNotIn("went while it recovered", self.agent.log(), "tasks were blamed for the kill")
+        self.assertNotIn("was lost while recovering tasks", self.agent.log(), "tasks were blamed for the kill")
 
     def test_03_logd_worker(self):
         pids = self.begin()

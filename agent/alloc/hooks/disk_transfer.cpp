@@ -30,7 +30,7 @@ std::string DiskTransfer::run(const model::Handover& handover) {
         const auto disk = "the disk of allocation " + short_id(predecessor.alloc_id());
         success = "Migrated " + disk;
         const auto found = take(predecessor);
-        if (!found) failure = fmt::format("Begins without {}: {}", disk, found.error().message());
+        if (!found) failure = fmt::format("Starting without {}: {}", disk, found.error().message());
         ran_out_of_space_ = !found && found.error().system_errno() == ENOSPC;
         if (ran_out_of_space_) return failure;
         if (found && *found) return success;
@@ -68,7 +68,7 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
         DROVER_CHECK(fetch(from, dir));
         return disk_has_data(dir, parts_);
     }
-    if (!local) return make_error(Code::NotFound, "it is not on this node, or was collected");
+    if (!local) return make_error(Code::NotFound, "it is not on this node, or was garbage-collected");
     return false;
 }
 

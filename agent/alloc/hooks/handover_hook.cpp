@@ -91,8 +91,9 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         if (!alloc.previous_allocation().empty() || !alloc.handover().predecessors().empty())
             return take_disk(with_direct_predecessor(alloc));
         emit_event(alloc.deployment_status().canary()
-                       ? "Begins with an empty disk: a canary runs beside the allocation that has the data"
-                       : "Begins with an empty disk: this allocation replaces no other");
+                       ? "Starting with an empty disk: this is a canary, and the allocation with the data is "
+                         "still running"
+                       : "Starting with an empty disk: there is no previous allocation");
         finish();
     }
 

@@ -65,7 +65,7 @@ TEST_F(HandoverHookTest, AnEventSaysWhyTheDiskIsMissing) {
     const auto id = add_predecessor();
     alloc_.mutable_handover()->mutable_predecessors(0)->set_disk_error("its node is down");
     give();
-    EXPECT_TRUE(shows("Begins without the disk of allocation " + short_id(id) + ": its node is down"));
+    EXPECT_TRUE(shows("Starting without the disk of allocation " + short_id(id) + ": its node is down"));
     EXPECT_TRUE(agent_->wait_status(alloc_.id(), "running"));
 }
 

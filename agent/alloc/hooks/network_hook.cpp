@@ -257,7 +257,7 @@ void remove_unknown_networks(const AllocNetworks& networks, const DriverLookup& 
         if (is_known(id)) continue;
         remove_alloc_network(networks, find_driver, id, [id](const Status& removed) {
             if (!removed)
-                log::error("client", "cannot remove a network that nobody needs",
+                log::error("client", "cannot remove an unused network",
                            {{"alloc_id", id}, {"error", removed.error().message()}});
         });
     }

@@ -75,7 +75,8 @@ Result<std::string> inside(const char* path) {
                           entry_name(path), agent::kArtifactDepthMax);
     for (const auto& part : parts)
         if (part == "..")
-            return make_error(Code::PermissionDenied, "entry \"{}\" leads out of the archive", visible(path));
+            return make_error(Code::PermissionDenied, "entry \"{}\" escapes the destination directory",
+                              visible(path));
     return std::string(rest.empty() ? "." : rest);
 }
 

@@ -14,10 +14,10 @@ constexpr size_t kErrorBytesMax = 500;
 Error error_from(const IntegrationClient::Options& service, const http::Response& response) {
     const auto body = service.error_of ? service.error_of(response.body) : response.body;
     const auto message = valid_utf8(std::string(trim(body).substr(0, kErrorBytesMax)));
-    return {
-        classify_response(response),
-        fmt::format("{} answers {}{}{}", service.name, response.status, message.empty() ? "" : ": ", message),
-        Retry::Yes};
+    return {classify_response(response),
+            fmt::format("{} returned {}{}{}", service.name, response.status, message.empty() ? "" : ": ",
+                        message),
+            Retry::Yes};
 }
 
 // Recognizes the 404 of a load balancer or web server that has no route to the service. Vault and Consul send
@@ -31,9 +31,9 @@ void log_reachability(const IntegrationClient::Options& service, std::atomic<boo
                       const Result<http::Response>& response) {
     if (response) {
         if (unreachable.exchange(false))
-            log::info(service.component, fmt::format("{} answers again", service.name));
+            log::info(service.component, fmt::format("{} is reachable again", service.name));
     } else if (response.error().code() != Code::Cancelled && !unreachable.exchange(true)) {
-        log::warn(service.component, fmt::format("{} does not answer; {}", service.name, service.outage_note),
+        log::warn(service.component, fmt::format("{} is unreachable; {}", service.name, service.outage_note),
                   {{"error", response.error().message()}});
     }
 }

@@ -48,7 +48,7 @@ TEST(ConsulClient, SendsCredentialsAndReturnsConsulErrors) {
     EXPECT_NE(request.find("X-Consul-Token: t-1\r\n"), std::string::npos) << request;
     EXPECT_NE(request.find("Authorization: Basic bWU6cGFzcw==\r\n"), std::string::npos) << request;
     EXPECT_EQ(ask(block, "/missing"), "404 ");
-    EXPECT_EQ(ask(block, "/secret"), "Consul answers 403: Permission denied");
+    EXPECT_EQ(ask(block, "/secret"), "Consul returned 403: Permission denied");
 }
 
 TEST(ConsulClient, ALoadBalancers404DoesNotMeanAbsent) {

@@ -103,7 +103,7 @@ Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node
     DROVER_TRY(auto ran, run_command(command, {.timeout_ns = kBootstrapNs, .environment = &environment}));
     if (ran.exit_code == 0)
         return MeshAccess{.env = {}, .files = {{"envoy_bootstrap.json", std::move(ran.output)}}};
-    return make_error(Code::Unavailable, "`consul connect envoy -bootstrap` exits with {}: {}{}",
+    return make_error(Code::Unavailable, "`consul connect envoy -bootstrap` exited with code {}: {}{}",
                       ran.exit_code, trim(ran.error_output),
                       start.token.empty()
                           ? " (a Consul with ACLs needs consul.service_identity in this agent's "

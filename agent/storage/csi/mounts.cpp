@@ -52,8 +52,8 @@ Status check_mount_names(const CSIMount& mount) {
     if (!is_uuid(mount.alloc_id()))
         return make_error(Code::InvalidArgument, "{:?} is not a UUID", mount.alloc_id());
     DROVER_CHECK(model::check_csi_id("the namespace", mount.namespace_()));
-    DROVER_CHECK(model::check_csi_id("the volume's id", mount.volume_id()));
-    return model::check_csi_id("the plugin's id", mount.plugin_id());
+    DROVER_CHECK(model::check_csi_id("the volume ID", mount.volume_id()));
+    return model::check_csi_id("the plugin ID", mount.plugin_id());
 }
 
 cluster::CSIClaimRequest claim_request(const CSIMount& mount) {

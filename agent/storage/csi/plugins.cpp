@@ -49,7 +49,7 @@ Status describe_plugin(const CsiPlugin& plugin, model::CSIInfo& info, const IsCa
     DROVER_TRY(const auto here, endpoint.call<csi::NodeGetInfoResponse>("Node/NodeGetInfo", csi::Nothing(),
                                                                         cancelled, kCsiProbeNs));
     if (here.node_id().empty())
-        return make_error(Code::Unknown, "plugin {:?} has no id for this node", endpoint.plugin_id);
+        return make_error(Code::Unknown, "plugin {:?} reported no ID for this node", endpoint.plugin_id);
     auto& node = *info.mutable_node_info();
     node.set_id(here.node_id());
     node.set_max_volumes(here.max_volumes_per_node());
@@ -64,7 +64,7 @@ Status check_plugin_health(CsiPlugin& plugin, const IsCancelled& cancelled) {
     DROVER_TRY(const auto reply, plugin.endpoint.call<csi::ProbeResponse>("Identity/Probe", csi::Nothing(),
                                                                           cancelled, kCsiProbeNs));
     if (reply.has_ready() && !reply.ready().value())
-        return make_error(Code::Unavailable, "plugin {:?} says that it is not ready",
+        return make_error(Code::Unavailable, "plugin {:?} reports that it is not ready",
                           plugin.endpoint.plugin_id);
     if (!plugin.info.provider().empty()) return {};
     auto info = plugin.info;
@@ -109,7 +109,7 @@ void CsiPlugins::remove(const std::string& socket) {
 
 Result<CsiPlugin> CsiPlugins::find(const std::string& plugin_id, CsiRole role) const {
     const std::lock_guard lock(mutex_);
-    auto why = fmt::format("plugin {:?} does not run on this node", plugin_id);
+    auto why = fmt::format("plugin {:?} is not running on this node", plugin_id);
     for (const auto& [socket, plugin] : plugins_) {
         if (plugin.endpoint.plugin_id != plugin_id || !has_role(plugin, role)) continue;
         if (plugin.info.healthy()) return plugin;

@@ -39,7 +39,7 @@ Status reconcile_builtin(const VolumePlugins& records, model::HostVolume& volume
                    : make_error(Code::FailedPrecondition, "{} is not a directory", volume.host_path());
     }
     if (!is_uuid(volume.id()))
-        return make_error(Code::InvalidArgument, "the volume's id {:?} is not a UUID", volume.id());
+        return make_error(Code::InvalidArgument, "volume ID {:?} is not a UUID", volume.id());
     const auto path = join_path(root, volume.id());
     if (volume.state() == model::kVolumeDeleted) {
         DROVER_CHECK(unmount_below(path));

@@ -84,7 +84,7 @@ Status make_by_plugin(const oneshot::Call& call, const std::string& record, mode
 
 Status VolumePlugins::reconcile(model::HostVolume& volume) const {
     if (!is_uuid(volume.id()))
-        return make_error(Code::InvalidArgument, "the volume's id {:?} is not a UUID", volume.id());
+        return make_error(Code::InvalidArgument, "volume ID {:?} is not a UUID", volume.id());
     DROVER_CHECK(make_dirs(volume_records(state_dir), 0700));
     DROVER_CHECK(make_dirs(volumes_dir, 0700));
     const auto record = join_path(volume_records(state_dir), volume.id());
@@ -138,7 +138,7 @@ bool is_made_by_external_plugin(const std::string& state_dir, const std::string&
 Status check_restored(const std::string& state_dir, const std::string& volume_id) {
     const auto volume = read_volume_record(join_path(volume_records(state_dir), volume_id));
     if (!volume || volume->error().empty()) return {};
-    return make_error(Code::FailedPrecondition, "volume {:?} could not be made again: {}", volume->name(),
+    return make_error(Code::FailedPrecondition, "volume {:?} could not be restored: {}", volume->name(),
                       volume->error());
 }
 

@@ -71,7 +71,8 @@ Status check_entry(const std::string& source, const std::string& inside, const s
             return make_error(Code::InvalidArgument, "client.chroot_env: {:?} = {:?} would hide the task's own /{}",
                               source, inside, own);
     if (starts_with(alloc_dir + "/", source == "/" ? source : source + "/"))
-        return make_error(Code::InvalidArgument, "client.chroot_env: {:?} holds the allocations' directories", source);
+        return make_error(Code::InvalidArgument,
+                          "client.chroot_env: {:?} contains the allocation directories", source);
     return {};
 }
 

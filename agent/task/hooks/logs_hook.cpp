@@ -111,7 +111,8 @@ Status logs_hook(TaskContext& context, LogCollector& logs) {
     if (context.capabilities.self_contained) return {};
     for (const char* which : {"stdout", "stderr"}) {
         if (auto made = link_fifo(context, which, context.dir.logs()); !made)  // an alloc_dir on another disk, say
-            log::warn(kTaskLog, "a driver may not find where its task's output goes",
+            log::warn(kTaskLog,
+                      "cannot link a log FIFO into the allocation directory; the driver may not find it",
                       {{"alloc_id", context.alloc->id()}, {"error", made.error().message()}});
     }
     return {};

@@ -41,8 +41,8 @@ Status network_hook(TaskContext& context) {
     // A driver's namespace ends with what holds it (docker's with the daemon, unless that restores live).
     const auto& path = context.network->path;
     if (!path.empty() && !path_exists(path))  // trusted path: a network namespace
-        return make_error(Code::FailedPrecondition,
-                          "the network of the allocation is gone ({} does not exist any more)", path);
+        return make_error(Code::FailedPrecondition, "the allocation's network is gone ({} no longer exists)",
+                          path);
     auto& config = context.config;
     config.network_isolation = context.network;
     if (const auto* service =

@@ -46,7 +46,7 @@ Result<std::map<std::string, std::string>> values_of(const Dependency& dependenc
     if (from_vault && values != nullptr && part(*values, "metadata") != nullptr)
         if (const auto* inner = part(*values, "data")) values = inner;
     if (values == nullptr)
-        return make_error(Code::FailedPrecondition, "{} holds no keys and values", dependency.name);
+        return make_error(Code::FailedPrecondition, "{} contains no key/value data", dependency.name);
     std::map<std::string, std::string> out;
     for (const auto& [key, value] : values->fields()) out[key] = text_of(value);
     return out;
@@ -75,10 +75,10 @@ Result<oneshot::StringMap> plugin_environment(const model::Secret& block, const 
             return make_error(Code::InvalidArgument, "env has {:?}, which is not a valid variable name",
                               name);
         if (injects_code(name))
-            return make_error(
-                Code::InvalidArgument,
-                "env has {:?}, by which a job would choose what plugin {:?} runs: set it in the plugin", name,
-                block.provider());
+            return make_error(Code::InvalidArgument,
+                              "env must not set {:?}, which controls the code that plugin {:?} runs; set it "
+                              "in the plugin instead",
+                              name, block.provider());
         out[name] = interpolate(value, env);
     }
     out["NOMAD_JOB_ID"] = alloc.job_id();
@@ -154,7 +154,7 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         } else if (!known) {
             if (!result) return wait(dependency, result.error().message());
             return wait(dependency,
-                        result->state == DependencyData::State::Unknown ? result->text : "there is none");
+                        result->state == DependencyData::State::Unknown ? result->text : "it does not exist");
         }
         missing_.erase(found);
         if (missing_.empty()) run_plugins_from(0);
@@ -217,8 +217,8 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         const auto& why = got.error().message();
         if (!plugin_values_.contains(name))
             return finish(make_error(got.error().code(), "secret {:?}: {}", name, why));
-        control_.emit_event(
-            events::task_setup(unix_now(), fmt::format("Keeps secret {} as it was: {}", name, why)));
+        control_.emit_event(events::task_setup(
+            unix_now(), fmt::format("Keeping the previous value of secret {}: {}", name, why)));
         run_plugins_from(number + 1);
     }
 

@@ -36,7 +36,7 @@ Status keep_in_memory(const TaskContext& context, const char* folder, int64_t si
     if (mounted || !may_not_mount(mounted.error())) return mounted;
     static std::once_flag said;
     std::call_once(said, [&] {
-        log::warn("client", "secrets of tasks are kept on the disk: this agent may not mount",
+        log::warn("client", "task secrets are stored on disk, because this agent cannot mount file systems",
                   {{"error", mounted.error().message()}});
     });
     return {};

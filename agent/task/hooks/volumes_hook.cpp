@@ -47,8 +47,9 @@ Status volumes_hook(TaskContext& context) {
         const auto found = here.find(source);
         const bool dynamic = given != context.alloc->volumes().end();
         if (!dynamic && volume->second.type() != "host")
-            return fail(Code::Unimplemented, fmt::format("the servers have given it no volume of type {:?}",
-                                                         volume->second.type()));
+            return fail(
+                Code::Unimplemented,
+                fmt::format("the servers have not assigned a volume of type {:?}", volume->second.type()));
         if (!dynamic && found == here.end())
             return fail(Code::FailedPrecondition,
                         fmt::format("this node has no host_volume {:?} in its configuration", source));
