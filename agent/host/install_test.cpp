@@ -48,13 +48,13 @@ class InstallTest : public HostTest {
         ASSERT_EQ(failure_of(install(script("# 1"))), "no error");
         driver_ = host_->driver("mock_driver").value();
         handle_ = start_task(task("t1", {{"run_for", "1h"}})).value().handle;
-        runner_ = driver_->on_connected([driver = driver_, handle = handle_,
-                                         lost = lost_](uint64_t generation) {
-            if (generation == 1) return;
-            driver->recover_task(handle, [lost](const Status& status) {
-                if (!status && !plugin_lost(status.error())) *lost = true;
+        runner_ =
+            driver_->on_connected([driver = driver_, handle = handle_, lost = lost_](uint64_t generation) {
+                if (generation == 1) return;
+                driver->recover_task(handle, [lost](const Status& status) {
+                    if (!status && !plugin_lost(status.error())) *lost = true;
+                });
             });
-        });
     }
     bool holds_task() {
         Answer<sdk::TaskStatus> inspected;

@@ -57,26 +57,25 @@ void TaskRunner::release_all() {
         self.releasing_ = false;
         if (std::exchange(self.setup_waits_, false)) self.perform(task_action::RunSetup{});
     });
-    run_on(deps_.end_pool,
-           [logd = logs_drained_ ? &deps_.logs : nullptr, id = fmt::format("{}/{}", alloc_->id(), name_),
-            fifo_dir = log_fifo_dir(deps_.client, alloc_->id()), name = name_,
-            alloc_dir = join_path(deps_.client.alloc_dir(), alloc_->id()), done]() mutable {
-               for (const char* folder : {"/secrets", "/private"})
-                   if (auto gone = unmount_memory(alloc_dir, name + folder);
-                       !gone && gone.error().code() != Code::NotFound)
-                       log::warn(
-                           kTaskLog,
-                           "cannot unmount a task's secrets; they remain until the allocation is removed",
-                           {{"of", id}, {"error", gone.error().message()}});
-               if (logd) {
-                   if (auto removed = logd->remove({id + "/stdout", id + "/stderr"}))
-                       remove_fifos(fifo_dir, name);
-                   else
-                       log::warn(kTaskLog, "log streams not removed",
-                                 {{"of", id}, {"error", removed.error().message()}});
-               }
-               done();
-           });
+    run_on(deps_.end_pool, [logd = logs_drained_ ? &deps_.logs : nullptr,
+                            id = fmt::format("{}/{}", alloc_->id(), name_),
+                            fifo_dir = log_fifo_dir(deps_.client, alloc_->id()), name = name_,
+                            alloc_dir = join_path(deps_.client.alloc_dir(), alloc_->id()), done]() mutable {
+        for (const char* folder : {"/secrets", "/private"})
+            if (auto gone = unmount_memory(alloc_dir, name + folder);
+                !gone && gone.error().code() != Code::NotFound)
+                log::warn(kTaskLog,
+                          "cannot unmount a task's secrets; they remain until the allocation is removed",
+                          {{"of", id}, {"error", gone.error().message()}});
+        if (logd) {
+            if (auto removed = logd->remove({id + "/stdout", id + "/stderr"}))
+                remove_fifos(fifo_dir, name);
+            else
+                log::warn(kTaskLog, "log streams not removed",
+                          {{"of", id}, {"error", removed.error().message()}});
+        }
+        done();
+    });
 }
 
 void TaskRunner::destroy_in_driver(const std::string& task_id, Recovered recovered) {

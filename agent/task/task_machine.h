@@ -338,7 +338,7 @@ class TaskMachine {
     int64_t stop_began_ns_ = 0, stop_waited_ns_ = 0;  // 0 before the first attempt; the sum of the backoffs
     std::optional<Problem> problem_;
     std::optional<Problem> driver_problem_;  // from Reachability; it is only reported
-    int retries_ = 0;  // of the failing call
+    int retries_ = 0;                        // of the failing call
     int64_t failing_since_ns_ = 0;
     bool destroy_due_ = false;  // DestroyTask has failed, and has not been sent again
     bool abandon_allowed_ = false;

@@ -55,7 +55,7 @@ inline void add_shortages(google::protobuf::Map<std::string, model::AllocationMe
             shortage.set_nodes(1);
         } else {
             shortage.set_what("driver nosuch");
-            shortage.add_found("not there");
+            shortage.add_found("not found");
         }
     }
 }

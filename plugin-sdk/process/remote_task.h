@@ -80,8 +80,8 @@ class RemoteTaskState {
     int64_t finished_looks = 0, failed_looks = 0, failed_kills = 0;
     std::string unreachable;  // the reason, if an event has reported the task as unreachable
     std::atomic<bool> signal_error_reported = false;  // hosts repeat a failed stop
-    bool must_die = false;     // its kill timeout has passed, so SIGKILL is repeated until it arrives
-    bool killing = false;      // a SIGKILL is being sent or has arrived
+    bool must_die = false;  // its kill timeout has passed, so SIGKILL is repeated until it arrives
+    bool killing = false;   // a SIGKILL is being sent or has arrived
     std::optional<Error> kill_error;
     bool rejected = false;  // submit() failed in a way that rules out a late arrival
 

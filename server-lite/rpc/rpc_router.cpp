@@ -88,8 +88,8 @@ struct RpcRouter::PendingCall {
     const std::optional<ServerMetrics::Timer> timer = ServerMetrics::rpc_timer(method.full_name());
     int64_t received_at = 0;  // set only if there is a timer
 
-    std::string request_id;   // set for writes
-    std::string region;       // the target region; empty if local
+    std::string request_id;  // set for writes
+    std::string region;      // the target region; empty if local
     bool is_query = false;
     bool blocks = false;      // true for a blocking query
     bool any_server = false;  // true if a follower may serve this call

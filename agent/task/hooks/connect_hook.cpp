@@ -73,9 +73,10 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
             ->when_registered(
                 resolved->row.id(),
                 during_prestart([service = *resolved](ConnectHook& self, Result<std::string> token) {
-            if (!token) return self.finish(std::move(token).error().context("Consul rejected the service"));
-            self.acknowledge_token(*token);
-            self.write_entry(service, *token);
+                    if (!token)
+                        return self.finish(std::move(token).error().context("Consul rejected the service"));
+                    self.acknowledge_token(*token);
+                    self.write_entry(service, *token);
                 }));
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
