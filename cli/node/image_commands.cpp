@@ -126,7 +126,7 @@ class ImageNodes {
         if (is_unknown_route(error))
             return "the node or the addressed agent has no image commands; upgrade it to drover 0.3.0 or "
                    "later";
-        if (error.message().find("a node_id is needed") != std::string::npos)
+        if (error.message().find("client is not enabled on this agent") != std::string::npos)
             return "the addressed agent is not a client; select nodes with -node or -node-pool";
         return error.message();
     }

@@ -47,7 +47,8 @@ class ForeignTraffic(unittest.TestCase):
             client = Agent(server=False, servers=[leader.rpc_address], extra='region = "eu"')
             stack.push(client)
             client.start(ready=False)
-            wait_for("it is told why", lambda: 'in region \\"eu\\", but the server is in region \\"global\\"' in client.log())
+            wait_for("it is told why",
+                     lambda: 'in region \\"eu\\", but the server is in region \\"global\\"' in client.log())
             self.assertEqual(leader.get("/v1/nodes"), [])
 
             self.assertEqual(len(leader.cli("server", "members").stdout.splitlines()), 4)

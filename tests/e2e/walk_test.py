@@ -115,7 +115,8 @@ class Walk(unittest.TestCase):
         use("run", "-wait", 11)  # what an earlier version did is no matter
         self.assertRegex(use("plan", "-explain", 99000000, ok=False).stdout,
                          r"\* memory: 99000000 MB requested, \d+ MB free on 1 node\n")
-        self.assertRegex(use("plan", "-explain", 12, ok=False).stdout, r"once.g\[0\] would go to .*\nNode +binpack ")
+        self.assertRegex(use("plan", "-explain", 12, ok=False).stdout,
+                         r"once.g\[0\] would be placed on .*\nNode +binpack ")
         self.cli("job", "stop", "-purge", "-detach", "once")
 
     def test_6_count_three(self):

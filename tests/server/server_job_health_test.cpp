@@ -57,6 +57,16 @@ TEST_F(JobHealthTest, ServiceWithFailedAllocationsIsDegraded) {
     EXPECT_FALSE(ask<JobListResponse>(server_->port(), "Job.List", ListRequest()).jobs(0).has_health());
 }
 
+TEST_F(JobHealthTest, BlockedJobNamesItsUnhealthyDriver) {
+    const auto job = service_job("web", 1);
+    const auto driver = job.task_groups(0).tasks(0).driver();
+    (*client_.node.mutable_drivers())[driver].set_healthy(false);
+    ASSERT_TRUE(client_.register_node());
+    run(*server_, job);
+    EXPECT_THAT(list().jobs(0).health().description(),
+                ::testing::HasSubstr("1 node excluded by unhealthy driver " + driver));
+}
+
 TEST_F(JobHealthTest, FailingCheckIsDescribedInPlainText) {
     const auto allocs = submit(service_job("web", 1));
     ASSERT_TRUE(client_.report_healthy(allocs));
