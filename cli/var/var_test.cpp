@@ -169,7 +169,7 @@ TEST_F(VarTest, KeysAreListedRotatedAndRemoved) {
     shows(old_key, "Key       State   Create Time           Publish Time\n");
     const auto id = split(old_key, '\n')[1].substr(0, 8);
     run({"operator", "root", "keyring", "remove", id}, kExitError);
-    shows(error_, "rotate first");
+    shows(error_, "rotate the keyring first");
     shows(run({"operator", "root", "keyring", "rotate", "-now"}), "active");
     run({"operator", "root", "keyring", "remove", id}, kExitError);
     shows(error_, "is in use");
