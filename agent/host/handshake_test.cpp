@@ -47,7 +47,7 @@ TEST(Handshake, RefusesEverythingElseAndSaysWhat) {
         {"1|2|unix|/tmp/x|netrpc|", "transport \"netrpc\""},
         {"1|2|unix|/" + std::string(200, 'x') + "|grpc|", "too long"},
         {"1|2|unix|/tmp/x|grpc|" + std::string(60, 'A'), "TLS"},
-        {std::string("1|2|unix|/tmp/x\0y|grpc|", 24), "NUL byte"},
+        {std::string("1|2|unix|/tmp/x\0y|grpc|", 23), "NUL byte"},
         {std::string(100000, 'a'), "too long"},
         {"\x1b[31mred|\x07", "\\x1b[31mred|\\x07"},
     };
