@@ -73,7 +73,8 @@ TEST_P(LimitsTest, TasksGetTheLimitsTheyAskFor) {
     ASSERT_OK(plugin_->start_task(config));
     ASSERT_OK(plugin_->wait_task(config.id, 20 * kSecond));
     EXPECT_EQ(out(), "100\n200\n");
-    EXPECT_NE(start_error(limited("", {{"ulimit", Value::Map{{"hopes", "1"}}}})).find("ulimit: \"hopes\""),
+    EXPECT_NE(start_error(limited("", {{"ulimit", Value::Map{{"hopes", "1"}}}}))
+                  .find("ulimit: unknown limit \"hopes\""),
               std::string::npos);
 
     // Without: what the plugin itself had, not what it took for its own descriptors.
