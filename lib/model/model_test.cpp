@@ -292,7 +292,7 @@ TEST(Validate, TellsWhatConstraintsMayName) {
         EXPECT_EQ(finding(good, "=", "x"), "");
     EXPECT_EQ(finding("x", "=", "${attr.kernel.name}"), "");
     EXPECT_EQ(finding("${device.attr.memory}", ">", "2 GiB", Level::Device), "");
-    EXPECT_EQ(finding("${attrib.kernel.name}", "=", "linux").substr(0, 48),
+    EXPECT_EQ(finding("${attrib.kernel.name}", "=", "linux").substr(0, 51),
               "\"${attrib.kernel.name}\" is unknown: expected ${attr");
     for (const char* bad :
          {"${attr.}", "${node.unique}", "${kernel.name}", "${attr.kernel.name", "${device.model}"})
