@@ -39,7 +39,7 @@ up() {{
 up
 pid=$(cat build/drover-up/agent.pid)
 [ "$(readlink /proc/$pid/exe)" = "$PWD/build/release/bin/drover" ]
-up | grep "an agent answers at http://127.0.0.1:4646 already"
+up | grep "an agent is already running at http://127.0.0.1:4646"
 [ "$(cat build/drover-up/agent.pid)" = "$pid" ]
 up down
 [ ! -e /proc/$pid/exe ]
