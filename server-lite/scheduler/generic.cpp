@@ -195,7 +195,7 @@ class Placements {
             if (!metric.quota_exhausted().empty()) continue;  // that message covers the whole gang
             auto& shortage = *metric.add_shortages();
             shortage.set_what(fmt::format("gang {}", gang));
-            shortage.add_found(fmt::format("capacity for {} of its {} allocations{}, then none for group {}",
+            shortage.add_found(fmt::format("room for {} of its {} allocations{}, then none for group {}",
                                            placed, wishes.size(), within, lacking));
         }
     }

@@ -134,7 +134,7 @@ class GangsAndArrays(unittest.TestCase):
         for setting, text in (
                 ('preferred_topology = ["${meta.rack}", "${node.datacenter}"]',
                  "2 members placed within one ${node.datacenter}; no single ${meta.rack} had enough capacity"),
-                ('required_topology = "${meta.rack}"', "capacity for 0 of its 2 allocations within one ${meta.rack}")):
+                ('required_topology = "${meta.rack}"', "room for 0 of its 2 allocations within one ${meta.rack}")):
             path = self.file("planned", RING, f'gang "ring" {{\n{setting}\n}}')
             self.assertIn(text, self.agent.cli("job", "plan", "-explain", path, ok=False).stdout)
 

@@ -294,7 +294,7 @@ class FullNode(OnOneAgent):
     def test_a_gang_that_can_never_fit_reserves_no_capacity(self) -> None:
         self.agent.run_job(large("ring", count=2, Gang="all"))
         wait_for("it waits", lambda: "cannot fit" in self.agent.cli("job", "status", "ring").stdout)
-        self.assertIn("capacity for 1 of its 2 allocations", self.agent.cli("job", "status", "ring").stdout)
+        self.assertIn("room for 1 of its 2 allocations", self.agent.cli("job", "status", "ring").stdout)
         self.agent.run_job(large("single"))
         self.agent.wait_running("single", 1)
         self.assertEqual(self.agent.allocs("ring"), [])
