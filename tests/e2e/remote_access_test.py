@@ -211,7 +211,7 @@ class RemoteAccess(unittest.TestCase):
 
     def test_a_file_arrives_whole_or_not_at_all(self) -> None:
         os.truncate(self.file, 2**30 + 1)
-        self.refused("at most 1073741824", "cp", str(self.file), f"{self.host}:alloc/tmp/")
+        self.refused("the upload limit is 1073741824", "cp", str(self.file), f"{self.host}:alloc/tmp/")
         self.refused("expected 0 bytes, got", "cp", "/proc/self/status", f"{self.host}:alloc/tmp/")
         os.truncate(self.file, 2**30)
         with subprocess.Popen([self.server.program, "alloc", "cp", self.file, f"{self.host}:alloc/tmp/"], env=dict(

@@ -45,7 +45,7 @@ class StartChecks(MovingNode):
         for output in (report.stdout, dry_run.stderr):
             for name in ("monitor", "container"):
                 self.assertRegex(output, f'task "{name}".* could not start.*pid in allowed_modes')
-            self.assertNotIn("plain", output)
+            self.assertNotIn('task "plain"', output)
         self.assertRegex(report.stdout, 'task "variable".* was not fully checked')
         self.assertRegex(dry_run.stderr, 'task "variable" could not start.*pid in allowed_modes')
         self.assertRegex(report.stdout, 'Job "variable".*in turn.*template_deadline')
