@@ -5,6 +5,7 @@ Every Agent has its own ports, data directory and cgroup parent, so several may 
 Waits are conditions with deadlines, never sleeps for luck.
 """
 import contextlib
+import errno
 import glob
 import json
 import os
@@ -211,13 +212,20 @@ plugin "raw_exec" {{
         self.kill_the_rest()
         for line in sorted(self.mounts(), reverse=True):
             subprocess.run(["umount", "-l", line], check=False)
+        with contextlib.suppress(Failure):  # the launcher reports what is left
+            wait_for("the removal of the cgroups", self.remove_cgroups, 10)
+        self.remove_run_dirs()
+        shutil.rmtree(self.dir, ignore_errors=True)
+
+    def remove_cgroups(self) -> bool:
+        """Returns false if one is busy. With cgroup v2, it stays so while an exiting process is no longer listed."""
+        busy = False
         for path in self.cgroups():
             try:
                 os.rmdir(path)
-            except OSError:
-                pass
-        self.remove_run_dirs()
-        shutil.rmtree(self.dir, ignore_errors=True)
+            except OSError as error:
+                busy |= error.errno == errno.EBUSY
+        return not busy
 
     def stop_jobs(self):
         """Stops every job, and waits until its allocations have ended and their networks are removed."""
