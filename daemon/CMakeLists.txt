@@ -20,6 +20,7 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
 drover_room(NAME daemon PCH FULL
   SRCS
     agent_leave.cpp
+    agent_memory.cpp
     agent_process.cpp
     agent_process_join.cpp
     agent_self.cpp

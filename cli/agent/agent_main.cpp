@@ -15,6 +15,7 @@
 #include "agent/common/identity.h"
 #include "agent/common/shutdown_limits.h"
 #include "base/clock.h"
+#include "base/code_pages.h"
 #include "base/files.h"
 #include "base/host_port.h"
 #include "base/log.h"
@@ -27,6 +28,7 @@
 #include "cli/framework/flags.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_config.h"
+#include "daemon/agent_memory.h"
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_process.h"
 #include "daemon/agent_protection.h"
@@ -190,6 +192,7 @@ void extend_stop_timeout(const AgentConfig& config) {
     systemd::notify(fmt::format("EXTEND_TIMEOUT_USEC={}", needed_ns / kMicrosecond));
 }
 
+constexpr timespec kStartupTime{5, 0};  // plugins have started by then, and the node has registered
 constexpr int64_t kSameNs = kSecond;  // sudo and the terminal may both pass one Ctrl-C on
 
 // Ending what runs may take a minute; whoever asks again will not wait for it. Otherwise only work under way
@@ -300,7 +303,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
             streams.line("==> " + notice);
     streams.line("==> Starting drover agent...");
 
-    // Every thread inherits the mask, so only sigwaitinfo below sees these. Children get a clean mask when
+    // Every thread inherits the mask, so only sigtimedwait below sees these. Children get a clean mask when
     // they are made.
     sigset_t waited;
     sigemptyset(&waited);
@@ -312,6 +315,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         static_cast<void>(write_all(STDOUT_FILENO, text).has_value());
     };
 
+    daemon::return_free_memory_in_background();
     AgentSettings shown = settings;
     auto started = AgentProcess::start(std::move(settings));
     if (!started) return fail(std::move(started).error().context("Error starting agent"));
@@ -321,10 +325,12 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     systemd::notify("READY=1");
     if (flags.stop_tasks) ::kill(::getpid(), SIGPWR);
 
-    for (;;) {
-        siginfo_t info{};
-        int signal_number = ::sigwaitinfo(&waited, &info);
-        if (signal_number < 0) continue;
+    for (bool starting = true;;) {
+        const int signal_number = ::sigtimedwait(&waited, nullptr, starting ? &kStartupTime : nullptr);
+        if (signal_number < 0) {
+            if (errno == EAGAIN && std::exchange(starting, false)) release_code_pages();
+            continue;
+        }
         if (signal_number == SIGUSR1) {  // by which Nomad is asked for its metrics
             log::info("agent", "metrics are at /v1/metrics");
             continue;

@@ -2,6 +2,7 @@
 drover_room(NAME base LIBS drover_fmt
   SRCS
     clock.cpp
+    code_pages.cpp
     directory.cpp
     disk_usage.cpp
     files.cpp
@@ -32,6 +33,7 @@ drover_test(NAME base DEPS base
   SRCS
     backoff_test.cpp
     clock_test.cpp
+    code_pages_test.cpp
     directory_test.cpp
     disk_usage_test.cpp
     files_test.cpp

@@ -4,20 +4,18 @@
 #include "drover/serve.h"
 
 #include <absl/synchronization/mutex.h>
-#include <elf.h>
 #include <grpc/grpc.h>
 #include <grpc/support/log.h>
 #include <grpcpp/server_builder.h>
-#include <link.h>
 #include <malloc.h>
 #include <signal.h>
 #include <sys/eventfd.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include <cstdlib>
 
 #include "base/clock.h"
+#include "base/code_pages.h"
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -71,29 +69,9 @@ void log_grpc(gpr_log_func_args* args) {
     if (log::enabled(level)) log::write(level, "grpc", args->message, {{"file", args->file}, {"line", args->line}});
 }
 
-bool has_debugger() {
-    const auto status = read_file("/proc/self/status");
-    return status && status->find("TracerPid:\t0\n") == std::string::npos;
-}
-
-// Most of what the program touched was for its start (static initialisers, descriptors, gRPC's set-up), or for tasks
-// that came and went. Lets go of the code and constants mapped by that, which come back from the page cache when they
-// are used again, and of memory that nobody holds. An idle plugin is 3 to 6 MB smaller for it.
+// Makes an idle plugin 3 to 6 MB smaller.
 void release_pages() {
-    if (has_debugger()) return;  // dropping code pages would remove its breakpoints
-    auto release = [](struct dl_phdr_info* info, size_t, void*) -> int {
-        const auto page = static_cast<uintptr_t>(::sysconf(_SC_PAGESIZE));
-        for (int i = 0; i < info->dlpi_phnum; ++i) {
-            const auto& segment = info->dlpi_phdr[i];
-            // What is or was writable holds values of this process, relocated constants included: never dropped.
-            if (segment.p_type != PT_LOAD || (segment.p_flags & PF_W)) continue;
-            const uintptr_t begin = (info->dlpi_addr + segment.p_vaddr) & ~(page - 1);
-            const uintptr_t end = (info->dlpi_addr + segment.p_vaddr + segment.p_filesz + page - 1) & ~(page - 1);
-            ::madvise(reinterpret_cast<void*>(begin), end - begin, MADV_DONTNEED);
-        }
-        return 1;  // the program itself comes first, and libraries are shared anyway
-    };
-    ::dl_iterate_phdr(release, nullptr);
+    release_code_pages();
     ::malloc_trim(0);
 }
 
