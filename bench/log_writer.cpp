@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// log_writer BYTES WRITE_BYTES RESULT: writes lines of 100 bytes to stdout, WRITE_BYTES (rounded down to whole lines) a
-// time, puts "BYTES SECONDS" into RESULT, then waits to be stopped. The task of bench/process_drivers.py.
+// log_writer BYTES WRITE_BYTES RESULT: the task of the logs benchmark. Writes lines of 100 bytes to stdout,
+// WRITE_BYTES (rounded down to whole lines) at a time, saves "BYTES SECONDS" in RESULT, and waits.
 #include <unistd.h>
 
 #include <algorithm>

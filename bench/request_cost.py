@@ -1,31 +1,22 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Compares the CPU time of writes and of ten-row pages on two servers, one with ten times the objects of the other.
 
-    bench/request_cost.py [COUNT]    prints a table for COUNT (default 1,000) and 10 * COUNT (uses build/release)
-
-Each server has that many dispatched jobs, service jobs, evaluations, deployments, allocations, tokens, variables,
-run records, service instances and finished periodic runs, and a tenth as many host volumes.
-Runs alternate between the servers, and each figure is a median. A ratio near 1 means a constant cost. Needs root.
+Each server has COUNT or 10 * COUNT dispatched jobs, service jobs, evaluations, deployments, allocations, tokens,
+variables, run records, service instances and finished periodic runs, and a tenth as many host volumes.
 """
 import contextlib
 import http.client
 import itertools
 import json
-import os
-import statistics
-import sys
 import time
-from pathlib import Path
+from statistics import median
 from typing import Any, Callable, Iterator
 
-ROOT = Path(__file__).resolve().parent.parent
-os.environ.setdefault("DROVER_BUILD_DIR", str(ROOT / "build" / "release"))
-sys.path.insert(0, str(ROOT / "tests" / "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import Agent, job, task, wait_for
+from harness import Options, Row, Table, number, ratio
+from token_agent import TokenAgent
 
-PAIRS, REQUESTS = 5, 20
+COUNT, PAIRS, REQUESTS = 400, 5, 20
 YEARLY, EVERY_SECOND = "0 0 1 1 *", "* * * * * * *"
 CONFIG = """
 log_level = "warn"
@@ -75,11 +66,11 @@ class FilledServer:
             wait_for("a node", lambda: any(node["Status"] == "ready" and client.driver_healthy(node, "raw_exec")
                                            for node in self.agent.get("/v1/nodes")))
             node = self.call("nodes")[0]["ID"]
-            for number in range(min(count // 10, VOLUMES_PER_NODE_MAX)):
+            for index in range(min(count // 10, VOLUMES_PER_NODE_MAX)):
                 self.call("volume/host/register",
-                          {"Volume": {"Name": f"volume-{number}", "NodeID": node, "HostPath": str(client.dir)}})
+                          {"Volume": {"Name": f"volume-{index}", "NodeID": node, "HostPath": str(client.dir)}})
             self.add_services("web", ["web"], 1)
-            self.add_services("other", [f"other-{number}" for number in range(SERVICES_PER_ALLOCATION)],
+            self.add_services("other", [f"other-{index}" for index in range(SERVICES_PER_ALLOCATION)],
                               max(1, count // SERVICES_PER_ALLOCATION))
             client.kill9()
 
@@ -132,50 +123,45 @@ class FilledServer:
 
 
 WRITES: dict[str, Callable[[FilledServer], object]] = {
-    "dispatch with an idempotency token": lambda s: s.call(f"job/parent/dispatch?idempotency_token={next(s.ids)}", {}),
-    "register and place a job": lambda s: s.call("jobs", {"Job": job(f"web-{next(s.ids)}", [task()], Update={})}),
-    "create a token": lambda s: s.call("acl/token", {"Type": "management"}),
-    "write a variable": lambda s: s.call(f"var/{next(s.ids)}", {"Items": {"key": "value"}}),
+    "Dispatch with an idempotency token": lambda s: s.call(f"job/parent/dispatch?idempotency_token={next(s.ids)}", {}),
+    "Register and place a job": lambda s: s.call("jobs", {"Job": job(f"web-{next(s.ids)}", [task()], Update={})}),
+    "Create a token": lambda s: s.call("acl/token", {"Type": "management"}),
+    "Write a variable": lambda s: s.call(f"var/{next(s.ids)}", {"Items": {"key": "value"}}),
 }
 
 
 def compare(name: str, servers: list[FilledServer], request: Callable[[FilledServer], object],
-            requests: int = REQUESTS, pause: float = 0) -> None:
+            requests: int = REQUESTS, pause: float = 0) -> Row:
     pairs = [[server.cpu_ms(request, requests, pause) for server in servers] for _ in range(PAIRS)]
-    small, large = (statistics.median(column) for column in zip(*pairs))
-    print(f"| {name} | {small:.2f} | {large:.2f} | {statistics.median(b / a for a, b in pairs):.1f} |", flush=True)
+    small, large = zip(*pairs)
+    return name, number(median(small)), number(median(large)), ratio(zip(large, small))
 
 
 @contextlib.contextmanager
-def filled_servers(count: int, writes: list[str]) -> Iterator[list[FilledServer]]:
+def filled_servers(writes: list[str]) -> Iterator[list[FilledServer]]:
     with contextlib.ExitStack() as stack:
-        yield [FilledServer(stack.push(TokenAgent(CONFIG, client=False)), size, writes) for size in (count, 10 * count)]
+        yield [FilledServer(stack.push(TokenAgent(CONFIG, client=False)), size, writes) for size in (COUNT, 10 * COUNT)]
 
 
-def main() -> None:
-    count = int(sys.argv[1]) if len(sys.argv) > 1 else 1000
-    print(f"| request | ms of CPU at {count:,} | at {10 * count:,} | ratio |\n|---|---|---|---|")
+def requests(_: Options) -> Table:
+    yield "request", f"{COUNT:,} objects", f"{10 * COUNT:,} objects", "ratio"
     # Without service jobs, since each of those has its own metrics.
-    with filled_servers(count, ["dispatch with an idempotency token", "create a token"]) as servers:
-        compare("`metrics`", servers, lambda server: server.call("metrics"))
-    with filled_servers(count, list(WRITES)) as servers:
+    with filled_servers(["Dispatch with an idempotency token", "Create a token"]) as servers:
+        yield compare("`metrics`", servers, lambda server: server.call("metrics"))
+    with filled_servers(list(WRITES)) as servers:
         for server in servers:
             server.add_periodic_runs()
         for path in LISTS:
-            compare(f"`{path.rstrip('?')}`", servers, lambda server: server.read_page(path))
+            yield compare(f"`{path.rstrip('?')}`", servers, lambda server: server.read_page(path))
         for path in LOOKUPS:
-            compare(f"`{path}`", servers, lambda server: server.call(path))
-        compare("a parent's row in `jobs/statuses`", servers,
-                lambda server: server.call("jobs/statuses", {"Jobs": [{"ID": "parent"}]}, "POST"))
+            yield compare(f"`{path}`", servers, lambda server: server.call(path))
+        yield compare("A parent's row in `jobs/statuses`", servers,
+                      lambda server: server.call("jobs/statuses", {"Jobs": [{"ID": "parent"}]}, "POST"))
         # The pause outlasts the reuse of a scan, which is ten times its duration.
-        compare("`problems` after a write", servers, FilledServer.scan_health, requests=1, pause=1)
-        compare("register and purge a job", servers, FilledServer.register_and_purge)
+        yield compare("`problems` after a write", servers, FilledServer.scan_health, requests=1, pause=1)
+        yield compare("Register and purge a job", servers, FilledServer.register_and_purge)
         for name, write in WRITES.items():
-            compare(name, servers, write)
+            yield compare(name, servers, write)
         for server in servers:
             server.start_skipping_launches()
-        compare("a second with a skipped `prohibit_overlap` launch", servers, lambda _: time.sleep(1), requests=1)
-
-
-if __name__ == "__main__":
-    main()
+        yield compare("A second with a skipped `prohibit_overlap` launch", servers, lambda _: time.sleep(1), requests=1)

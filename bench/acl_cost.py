@@ -1,27 +1,21 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Measures the ACL overhead of reads on two agents with the same jobs; one has 500 policies and 10,000 tokens.
 
-    bench/access.py    prints a table (uses build/release)
-
-Each request uses the next token, also on the agent without ACLs. Runs alternate between the agents, and the result is
-the median ratio of CPU time per request. The first pair is discarded as warm-up. Needs root and Debian's wrk.
+Each request uses the next token, also on the agent without ACLs.
 """
 import contextlib
 import http.client
 import json
-import os
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any, Iterator
 
-sys.path.append(os.path.dirname(os.path.abspath(__file__)))
-import first_light as common  # noqa: E402
-from cluster import LISTS, Run, SMALL, fill, wrk  # noqa: E402
-from drover import Agent, wait_for  # noqa: E402
+from drover import Agent, wait_for
+from harness import Options, Table, ratio, stopped_agent
+from server_cost import READS, fill, wrk
 
-POLICIES, TOKENS, PAIRS, WRITERS = 500, 10_000, 15, 8
+POLICIES, TOKENS, WRITERS = 500, 10_000, 8
 NO_LIMIT = "limits {\n  http_max_requests_per_client = 0\n}\n"
 EVERYTHING = """
 namespace "*" {
@@ -108,34 +102,24 @@ def a_token_each_second(agent: Agent, management: str) -> Iterator[None]:
         maker.join()
 
 
-def compare(what: str, free: Agent, guarded: Agent, paths: "tuple[str, str]", script: str) -> None:
-    def ask(agent: Agent, path: str) -> Run:
-        return wrk([agent], path, 8, 1, script)
-    runs = [(ask(free, paths[0]), ask(guarded, paths[1])) for _ in range(PAIRS)]
-    common.row(what, f"{common.median([b.cpu / a.cpu for a, b in runs[1:]]):.3f} x of "
-                     f"{common.median([a.cpu for a, _ in runs[1:]]):.0f} us", "<= 1.1 x", "-")
-
-
-def reads() -> None:
-    free, guarded = Agent(NO_LIMIT), Agent(NO_LIMIT + "acl {\n  enabled = true\n}\n")
-    with contextlib.ExitStack() as stack:
-        for agent in (free, guarded):
-            stack.push(agent)
+def acls(options: Options) -> Table:
+    yield "read", "CPU time with ACLs ÷ without"
+    with stopped_agent(config=NO_LIMIT + "acl { enabled = true }") as guarded, stopped_agent(config=NO_LIMIT) as free:
+        for agent in (guarded, free):
             agent.start(ready=False)
         management = create_acls(guarded)
-        for agent in (free, guarded):
-            agent.wait_ready(120)
-        allocs = fill(free), fill(guarded)
-        script = os.path.join(free.dir, "asker.lua")
-        with open(script, "w", encoding="utf-8") as file:
-            file.write(WRK_SCRIPT % TOKENS)
-        asked = {name: path for name, path in (SMALL | LISTS).items() if name != "leader"}
-        for what, path in asked.items():
-            compare(f"{what}: CPU each", free, guarded, (path.format(allocs[0]), path.format(allocs[1])), script)
+        for agent in (guarded, free):
+            agent.wait_ready()
+        sides = [(agent, fill(agent)) for agent in (guarded, free)]
+        script = Path(free.dir, "tokens.lua")
+        script.write_text(WRK_SCRIPT % TOKENS)
+
+        def overhead(path: str) -> str:
+            pairs = [[wrk([agent], path.format(alloc_id), 8, 1, str(script)).cpu_seconds_per_request
+                      for agent, alloc_id in sides] for _ in range(2 * options.rounds)]
+            return ratio(pairs[1:])  # the first pair warms up
+
+        for label, path in READS.items():
+            yield label.capitalize(), overhead(path)
         with a_token_each_second(guarded, management):
-            compare("a job, while a token is made each second", free, guarded, (SMALL["a job"], SMALL["a job"]), script)
-
-
-if __name__ == "__main__":
-    common.ALL = {"reads": reads}
-    common.main()
+            yield "One job, while a token is created every second", overhead(READS["one job"])

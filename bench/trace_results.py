@@ -1,0 +1,45 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Replays public GPU cluster traces with `drover sim`. The results do not depend on the machine."""
+import os
+from pathlib import Path
+from statistics import mean
+from typing import Any
+
+from harness import Options, Table, number
+from require import require
+from traces import FGD, SEEDS, SMALL_TEAMS, simulate
+
+POLICIES = "Random", "DotProd", "Clustering", "Packing", "BestFit"
+# Each variant's description, and the results that Weng et al. (USENIX ATC 2023) published for POLICIES.
+VARIANTS = {
+    "default": ("as recorded", 87.5, 90.9, 91.9, 92.0, 93.1),
+    "gpushare100": ("all GPU tasks share GPUs", 79.4, 82.4, 82.7, 82.6, 85.0),
+    "multigpu50": ("more multi-GPU tasks", 90.3, 94.9, 95.8, 96.2, 95.7),
+    "gpuspec33": ("a third require certain models", 86.5, 89.1, 92.1, 93.2, 93.1),
+    "cpu250": ("a quarter need no GPU", 80.4, 83.8, 88.0, 88.3, 91.5),
+}
+
+
+def trace(name: str) -> Path:
+    require(os.environ.get("DROVER_TRACES"), "DROVER_TRACES is not set")
+    return Path(os.environ["DROVER_TRACES"], f"{name}.csv")
+
+
+def packing(_: Options) -> Table:
+    yield "variant", *POLICIES, "FGD", "drover"
+    for variant, (description, *published) in VARIANTS.items():
+        ours = mean(simulate("-node-file", trace("openb-nodes"), "-task-file", trace(f"openb-{variant}"), "-fill", 130,
+                             "-seed", seed)["GPUAllocatedPercent"] for seed in SEEDS)
+        yield f"`{variant}`: {description}", *(f"{value:.1f}" for value in (*published, FGD[variant], ours))
+
+
+def waits(_: Options) -> Table:
+    def cell(hours: Any) -> str:
+        return " / ".join(number(hours[key]) for key in ("Mean", "P95", "Max"))
+
+    yield "queue order", "all jobs", "gangs", f"small teams ({', '.join(SMALL_TEAMS)}): highest 95th percentile"
+    for order in ("fair-share", "fifo"):
+        result = simulate("-nodes", 168, "-gpus", 8, "-trace", trace("itp-jobs"), "-batch-queue-order", order)
+        hours = result["WaitHours"]
+        yield (f"`{order}`", cell(hours["All"]), cell(hours["Gangs"]),
+               number(max(hours["Teams"][team]["P95"] for team in SMALL_TEAMS)))
