@@ -229,7 +229,10 @@ Result<agent::InstallOutcome> install_through_agent(const std::string& data_dir,
                                  {"file_name", request.file_name},
                                  {"sha256", request.sha256},
                                  {"source", request.source}};
-    DROVER_TRY(const auto response, call_installer(data_dir, message, directory.lock_fd()));
+    auto called = call_installer(data_dir, message, directory.lock_fd());
+    if (!called && called.error().code() == Code::Aborted)
+        return Error(Code::Aborted, called.error().message() + "\nStart the agent, and repeat the command");
+    DROVER_TRY(const auto response, std::move(called));
     agent::InstallOutcome outcome;
     outcome.pin = {text_at(response, "file"),    request.sha256,
                    text_at(response, "name"),    text_at(response, "type"),

@@ -30,7 +30,7 @@ Status await_launch(std::future<Status> launched, const std::atomic<bool>& cance
 
 // Returns what the started plugin has yet to do, or "" if it is ready. Returns an error if it has failed.
 Result<std::string> check_readiness(const InstallTrial& trial, uint64_t launch, bool was_usable) {
-    const bool fingerprinted = trial.supervisor.snapshot().settled;
+    const auto snapshot = trial.supervisor.snapshot();
     const auto progress = trial.driver ? trial.driver->trial_progress() : GuardedDriver::Progress();
     const auto status = trial.supervisor.status();
     if (status.state == PluginState::Stopped && !was_usable) return std::string();  // it found no devices
@@ -39,7 +39,10 @@ Result<std::string> check_readiness(const InstallTrial& trial, uint64_t launch, 
                           status.reason.empty() ? "it was restarted" : status.reason);
     if (!progress.failure.empty())
         return make_error(Code::FailedPrecondition, "the new plugin cannot recover {}", progress.failure);
-    if (!fingerprinted) return std::string("it sent no fingerprint");
+    if (!snapshot.settled && !snapshot.fingerprint_error.empty())
+        return make_error(Code::FailedPrecondition, "the new plugin started, but its fingerprint failed: {}",
+                          snapshot.fingerprint_error);
+    if (!snapshot.settled) return std::string("it sent no fingerprint");
     if (progress.waiting > 0) return fmt::format("it has not recovered {} of its tasks", progress.waiting);
     if (trial.driver && was_usable)
         if (const auto driver = trial.driver->status(); !driver.healthy)

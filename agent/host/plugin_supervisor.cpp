@@ -107,7 +107,7 @@ void PluginSupervisor::open_fingerprint() {
                                          // one is opened again, never at once: some plugins end it each time.
                                          if (!ended && !plugin_lost(ended.error())) {
                                              sdk::Fingerprint failed;
-                                             failed.error = ended.error().message();
+                                             failed.error = fingerprint_error_ = ended.error().message();
                                              client_->set_fingerprint(failed);
                                          }
                                          after(fingerprint_timer_,

@@ -105,6 +105,7 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     struct Snapshot {
         Spec spec;
         bool settled = false;  // the plugin has sent a fingerprint, or has failed
+        std::string fingerprint_error;  // why its latest fingerprint stream failed, if it did
     };
     // Blocks until the strand has handled all earlier requests.
     Snapshot snapshot();
@@ -152,6 +153,8 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     void schedule_health_check();
     void check_health();
     void lost(std::string reason, Retry retry = Retry::Yes);
+    // Calls lost(). If the connection broke, first waits for the exit, which tells the cause.
+    void launch_call_failed(const Error& error, std::string_view call = {}, Retry retry = Retry::Yes);
     void report_crash();
     void replace_now(Spec spec, Done<void> done);
     void answer_replacement(Status status);
@@ -202,6 +205,7 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     uint64_t attempt_ = 0;  // counts everything that makes what was under way void
     bool stopping_ = false;
     bool settled_ = false;
+    std::string fingerprint_error_;
     std::string boot_id_;
     PluginRecord record_;  // of process_
     std::shared_ptr<PluginProcess> process_;

@@ -77,7 +77,7 @@ PluginSupervisor::Snapshot PluginSupervisor::snapshot() {
     const auto promise = std::make_shared<std::promise<Snapshot>>();
     auto future = promise->get_future();
     run_on(strand_, [self = shared_from_this(), promise] {
-        promise->set_value({self->spec_, self->settled_});
+        promise->set_value({self->spec_, self->settled_, self->fingerprint_error_});
     });
     return future.get();
 }
@@ -85,6 +85,7 @@ PluginSupervisor::Snapshot PluginSupervisor::snapshot() {
 void PluginSupervisor::replace_and_settle(Spec spec, Done<void> done) {
     run_on(strand_, [self = shared_from_this(), spec = std::move(spec), done = std::move(done)]() mutable {
         self->settled_ = false;
+        self->fingerprint_error_.clear();
         self->replace_now(std::move(spec), std::move(done));
     });
 }
@@ -204,10 +205,10 @@ void PluginSupervisor::verify_checksum(const std::shared_ptr<ChecksumCheck>& che
 
 // Backs off instead of failing for good, so that no bundled driver of the same name takes over the tasks.
 void PluginSupervisor::refuse_file(const Error& error) {
-    lost(fmt::format(
-        "{} is not the file that was installed: {}. Run `drover plugin install` again, or remove {} "
-        "to manage the file by hand",
-        spec_.file, error.message(), pin_path(spec_.file)));
+    lost(
+        fmt::format("{} is not the file that was installed: {}. Run `drover plugin install` again, or add a "
+                    "plugin block and remove {} to manage the file by hand",
+                    spec_.file, error.message(), pin_path(spec_.file)));
 }
 
 void PluginSupervisor::start_process() {
@@ -287,10 +288,17 @@ void PluginSupervisor::on_handshake(const std::string& line) {
     connected(std::move(*rpc));
 }
 
+void PluginSupervisor::launch_call_failed(const Error& error, std::string_view call, Retry retry) {
+    auto reason = call.empty() ? error.message() : fmt::format("{}: {}", call, error.message());
+    if (!plugin_lost(error)) return lost(std::move(reason), retry);
+    constexpr int64_t kExitWaitNs = kSecond;
+    after(attempt_timer_, kExitWaitNs, [this, reason, retry] { lost(reason, retry); });
+}
+
 void PluginSupervisor::connected(std::shared_ptr<PluginRpc> rpc) {
     rpc_ = std::move(rpc);
     rpc_->plugin_info(limits_.call_ns, bound([this](Result<sdk::PluginInfo> info) {
-                          if (!info) return lost(info.error().message());
+                          if (!info) return launch_call_failed(info.error());
                           if (auto accepted = accept_info(*info); !accepted)
                               return lost(accepted.error().message(), Retry::No);
                           // Its name tells the next agent whose tasks wait. Not yet where it listens: without its
@@ -340,7 +348,7 @@ Result<std::string> PluginSupervisor::encode_config(const std::optional<ConfigSc
 
 void PluginSupervisor::configure() {
     rpc_->config_schema(bound([this](Result<std::optional<ConfigSchema>> schema) {
-        if (!schema) return lost(schema.error().message());
+        if (!schema) return launch_call_failed(schema.error());
         auto encoded = encode_config(*schema, spec_);
         if (!encoded) return lost(encoded.error().message(), Retry::No);
         set_config(std::move(*encoded));
@@ -352,8 +360,8 @@ void PluginSupervisor::set_config(std::string msgpack) {
                      bound([this](Status configured_status) {
                          if (!configured_status) {  // a wrong value stays wrong; what it needs may still come
                              const auto& error = configured_status.error();
-                             return lost(fmt::format("SetConfig: {}", error.message()),
-                                         error.code() == Code::InvalidArgument ? Retry::No : Retry::Yes);
+                             const bool invalid = error.code() == Code::InvalidArgument;
+                             return launch_call_failed(error, "SetConfig", invalid ? Retry::No : Retry::Yes);
                          }
                          // From here on it can be taken over, and not before.
                          if (auto written = write_record(record_path(), record_); !written)
@@ -373,12 +381,12 @@ void PluginSupervisor::configured() {
         [](Status) {});  // a plugin need not have it
     if (record_.type != "driver") return devices_ready();
     rpc_->driver_init(bound([this](Status initialised) {
-        if (!initialised) return lost(fmt::format("init of plugin: {}", initialised.error().message()));
+        if (!initialised) return launch_call_failed(initialised.error(), "init of plugin");
         rpc_->task_config_schema(bound([this](Result<ConfigSchema> schema) {
-            if (!schema) return lost(schema.error().message());
+            if (!schema) return launch_call_failed(schema.error());
             rpc_->capabilities(
                 bound([this, schema = std::move(*schema)](Result<sdk::Capabilities> capabilities) {
-                    if (!capabilities) return lost(capabilities.error().message());
+                    if (!capabilities) return launch_call_failed(capabilities.error());
                     driver_ready(schema, std::move(*capabilities));
                 }));
         }));

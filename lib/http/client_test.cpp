@@ -279,5 +279,11 @@ TEST(HttpClient, AProxyThatRefusesATunnelIsNamed) {
               fmt::format("!proxy 127.0.0.1:{}: status 407 to CONNECT far.example", proxy.port()));
 }
 
+TEST(HttpClient, AProxyThatIsDownIsNamed) {
+    const auto address = fmt::format("127.0.0.1:{}", Server(echo).port());
+    EXPECT_EQ(text(Client({.proxy = {.https = address}}).call({.url = "https://far.example/x"}, kLong)),
+              fmt::format("!proxy {0}: dial tcp {0}: connect: connection refused", address));
+}
+
 }  // namespace
 }  // namespace drover::http

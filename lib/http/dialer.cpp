@@ -150,10 +150,12 @@ Step Dialer::connecting() {
 Step Dialer::refused(int error) {
     const Address& address = addresses_[next_ - 1];
     const bool is_unix = address.storage.ss_family == AF_UNIX;
-    if (!failure_)
+    if (!failure_) {
         failure_ =
             unavailable(fmt::format("dial {} {}: {}", is_unix ? "unix" : "tcp", address.text(),
                                     error == ETIMEDOUT ? "i/o timeout" : "connect: " + errno_text(error)));
+        if (route_.proxy) failure_ = std::move(*failure_).context(proxy_name());
+    }
     state_ = State::Connect;
     return Step();
 }

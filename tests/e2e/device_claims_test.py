@@ -138,7 +138,7 @@ class OverdueFingerprint(DeviceCase):
         process, = self.agent.wait_processes(r"sleep 3600", 1)
         began = process_start(process)
         self.set_state("Fingerprint hang")
-        overdue = "The plugin's fingerprint has not returned for 30 seconds"
+        overdue = "The plugin's fingerprint has not returned within 30s"
         wait_for("the report", lambda: self.health() == [overdue, overdue])
         self.submit("b")
         self.wait_blocked("b")

@@ -3,6 +3,7 @@
 import hashlib
 import os
 import signal
+import shutil
 import subprocess
 import tempfile
 import unittest
@@ -43,6 +44,25 @@ class PythonDriver(unittest.TestCase):
     def test_the_release_has_its_checksum(self) -> None:
         digest = hashlib.sha256((self.project / "build" / PLUGIN).read_bytes()).hexdigest()
         self.assertEqual((self.project / f"build/{PLUGIN}.sha256").read_text(), f"{digest}  {PLUGIN}\n")
+
+    def test_a_failed_installation_names_the_cause(self) -> None:
+        def install_with(file: str, method: str, statement: str) -> str:
+            project = shutil.copytree(self.project, Path(self.enterContext(tempfile.TemporaryDirectory()), PLUGIN))
+            source = (project / file).read_text()
+            body = source.index("\n", source.index(f"async def {method}(")) + 1
+            (project / file).write_text(f"{source[:body]}        {statement}\n{source[body:]}")
+            subprocess.run(["make", "-C", project, f"DROVER={self.drover}", "release"], check=True)
+            plugin = project / "build" / PLUGIN
+            digest = hashlib.sha256(plugin.read_bytes()).hexdigest()
+            return str(agent.cli("plugin", "install", "-sha256", digest, str(plugin), ok=False, timeout=20).stderr)
+
+        agent = self.enterContext(Agent())
+        # The connection closes well before the process exits.
+        crash = "import os; os.write(2, b'no licence\\n'); os.execlp('sh', 'sh', '-c', 'sleep 0.1; exit 7')"
+        self.assertIn("exited with code 7 (last output: no licence)",
+                      install_with("plugin_server.py", "SetConfig", crash))
+        self.assertRegex(install_with("driver_service.py", "Fingerprint", "raise KeyError('no licence')"),
+                         "its fingerprint failed: .*no licence")
 
     def test_a_task_survives_the_plugin_and_the_agent_but_not_its_monitor(self) -> None:
         plugins = Path(self.enterContext(tempfile.TemporaryDirectory()))
