@@ -24,9 +24,7 @@ struct Pin {
     grpc::ByteBuffer request{&nothing, 1}, response;
 
     Pin() {
-        log_grpc();
-        // Debian builds Abseil with a search for deadlocks in each lock that gRPC takes.
-        absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
+        configure_grpc();
         stub.UnaryCall(&context, "/drover/none", grpc::StubOptions(), &request, &response,
                        [](const grpc::Status&) {});
     }
@@ -43,7 +41,8 @@ grpc::ChannelArguments channel_arguments() {
     return arguments;
 }
 
-void log_grpc() {
+void configure_grpc() {
+    absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
     gpr_set_log_function([](gpr_log_func_args* args) {
         log::debug("grpc", args->message, {{"file", args->file}, {"line", args->line}});
     });

@@ -12,7 +12,8 @@ namespace drover::ports {
 // thread would join itself and use a freed queue.
 grpc::ChannelArguments channel_arguments();
 
-// Redirects gRPC's log from stderr to our debug log. Thread-safe; channel_arguments() calls it too.
-void log_grpc();
+// Redirects gRPC's log from stderr to our debug log, and disables the costly lock-order tracking that
+// Debian's Abseil has. Thread-safe; channel_arguments() calls it too.
+void configure_grpc();
 
 }  // namespace drover::ports

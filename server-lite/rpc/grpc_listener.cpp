@@ -209,7 +209,7 @@ Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpLis
                                                           std::shared_ptr<const ports::ClusterTls> tls,
                                                           grpc::Service* more, Runtime& runtime,
                                                           ServerMetrics& metrics, CallerLimits limits) {
-    ports::log_grpc();
+    ports::configure_grpc();
     auto impl = std::make_unique<Impl>(router, std::move(tls),
                                        ConnectionLimiter(runtime, port->port(), limits.connections));
     impl->listener = std::move(port);
