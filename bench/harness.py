@@ -53,10 +53,11 @@ class Options(NamedTuple):
 
 def number(value: float) -> str:
     """Rounds to three significant digits, or two below 10."""
-    if value == 0:
-        return "0"
-    decimals = (2 if abs(value) >= 10 else 1) - math.floor(math.log10(abs(value)))
-    return f"{round(value, decimals):,.{max(0, decimals)}f}"
+    if value in (0, 1):
+        return f"{value:.0f}"
+    value = float(f"{value:.3g}" if value >= 10 else f"{value:.2g}")
+    decimals = (2 if value >= 10 else 1) - math.floor(math.log10(value))
+    return f"{value:,.{max(0, decimals)}f}"
 
 
 def spread(values: Sequence[float], format_value: Callable[[float], str] = number) -> str:

@@ -8,9 +8,8 @@
 //     server_bench start DIRECTORY        how long a server takes to start with what is there, and to answer
 //     server_bench containers NODES COUNT DIRECTORY
 //                                         how long until COUNT allocations run on NODES played clients
-//     server_bench blocked JOBS           how long until one of so many batch jobs that wait gets the room
-//     that
-//                                         has become free
+//     server_bench blocked JOBS           how long until one of so many batch jobs that wait is placed
+//                                         after capacity is freed
 #include <sys/resource.h>
 
 #include <deque>
@@ -20,6 +19,7 @@
 #include "base/strings.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/fsm.h"
+#include "server-lite/log/raft_io/raft_store.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
 #include "server-lite/testing/testing.h"
 #include "simulator/machine.h"
@@ -164,7 +164,8 @@ Status make_state(uint64_t megabytes, const std::string& dir) {
         put(command);
         put(placements(job, nodes[jobs++ % nodes.size()], 500));
     }
-    DROVER_CHECK(make_dirs(dir + "/server", 0700));
+    // A server refuses a snapshot that has no log beside it.
+    DROVER_CHECK(raft::RaftStore::open(dir + "/server", new_uuid()));
     return raft::write_snapshot_file(dir + "/server/snapshot", index, 1, fsm.capture());
 }
 
