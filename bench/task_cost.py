@@ -53,7 +53,7 @@ def headline(options: Options) -> Table:
 def measure_start(program: str) -> Results:
     with stopped_agent(program, dev=True) as agent:
         start = time.monotonic()
-        agent.start(ready=False)
+        agent.start(ready=False, env={"TMPDIR": agent.dir})  # Nomad leaves its temporary directories behind
         while not is_ready(agent):
             time.sleep(0.005)  # wait_for() backs off, which would round the result up
         return {"`-dev` agent, start to ready, ms": (time.monotonic() - start) * 1000}

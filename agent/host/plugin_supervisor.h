@@ -104,7 +104,7 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     // --- for `plugin install`
     struct Snapshot {
         Spec spec;
-        bool settled = false;  // the plugin has sent a fingerprint, or has failed
+        bool settled = false;           // the plugin has sent a fingerprint, or has failed
         std::string fingerprint_error;  // why its latest fingerprint stream failed, if it did
     };
     // Blocks until the strand has handled all earlier requests.
