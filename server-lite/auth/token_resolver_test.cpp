@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks that authorization allocates no memory, even with many tokens and policies, by counting calls to
-// operator new.
+// Checks that authorization allocates no memory, even with many tokens and policies, by counting
+// allocations.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -16,6 +16,12 @@ namespace {
 std::atomic<size_t> g_allocations = 0;
 }
 
+#ifdef DROVER_SANITIZED
+// The sanitizers replace operator new themselves, and call this hook.
+extern "C" void __sanitizer_malloc_hook(const volatile void*, size_t) {
+    ++g_allocations;
+}
+#else
 void* operator new(size_t size) {
     ++g_allocations;
     if (void* memory = std::malloc(size)) return memory;
@@ -27,6 +33,7 @@ void operator delete(void* memory) noexcept {
 void operator delete(void* memory, size_t) noexcept {
     std::free(memory);
 }
+#endif
 
 namespace drover::server {
 namespace {
@@ -102,6 +109,7 @@ TEST(TokenResolver, AuthorizesWithoutAllocatingMemory) {
     };
     EXPECT_TRUE(all_allowed());  // fills the cache
     size_t before = g_allocations;
+    ASSERT_GT(before, 0u) << "allocations are not counted";
     EXPECT_TRUE(all_allowed());
     EXPECT_EQ(g_allocations - before, 0u);
 
