@@ -48,22 +48,22 @@ def idle_clients() -> Results:
         assert clients.stdout.readline() == "ready\n", "the clients did not register"
         cpu, memory = percent_of_core(pids, 120), pss_kib(pids) - empty
     return {f"{CLIENTS:,} clients that heartbeat and poll: CPU, % of a core": cpu,
-            "The same: memory per client, KiB": memory / CLIENTS}
+            f"{CLIENTS:,} clients that heartbeat and poll: memory per client, KiB": memory / CLIENTS}
 
 
 def start_allocations() -> Results:
     with tempfile.TemporaryDirectory() as directory:
         seconds, cpu, memory = run("server_bench", f"containers 6100 2000000 {directory}",
                                    r"after ([\d.]+) s: .* (\d+) s of CPU, (\d+) MB")
-    return {"Starting two million allocations on 6,100 clients, s": seconds,
-            "The same, including the clients: CPU, s": cpu,
-            "The same, including the clients: memory, GiB": memory / 1024}
+    return {"Starting two million allocations on 6,100 clients: time, s": seconds,
+            "Starting two million allocations: CPU of server and clients, s": cpu,
+            "Starting two million allocations: memory of server and clients, GiB": memory / 1024}
 
 
 def start_server(directory: str) -> Results:
     seconds, memory = run("server_bench", f"start {directory}", r"started after ([\d.]+) s, .* (\d+) MB")
-    return {"Server start from a snapshot of two million finished allocations, s": seconds,
-            "The same: memory, GiB": memory / 1024}
+    return {"Server start from a snapshot of two million finished allocations: time, s": seconds,
+            "Server start from that snapshot: memory, GiB": memory / 1024}
 
 
 def unblock_job() -> Results:

@@ -68,7 +68,7 @@ def cpu_per_start(agent: Agent, driver: str, image: str, network: str, collect: 
 
 def starts(options: Options) -> Table:
     setups = [(DROVER, "oci"), (DROVER, "docker"), (options.peer, peer_driver(options))]
-    yield "network", "drover, oci", "drover, docker", f"{options.peer_name}, {setups[2][1]}", "first ÷ last"
+    yield "network", "drover, oci", "drover, docker", f"{options.peer_name}, {setups[2][1]}", "ratio of oci"
     times: dict[str, list[list[float]]] = {network: [[] for _ in setups] for network in NETWORKS}
     with ImageRegistry(password=False) as registry:
         image = registry.push("bench:1", busybox_image().extend(Cmd=["sleep", "3600"], StopSignal="SIGKILL"))

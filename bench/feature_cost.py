@@ -119,7 +119,7 @@ def artifacts() -> Results:
             finally:
                 server.terminate()
     return {"Downloads when 100 allocations need the same 100 MiB artifact": downloads,
-            "Time until the first has it unpacked ÷ time of `curl` and `tar`": ours / by_hand}
+            "Time to fetch and unpack that artifact ÷ time of `curl` and `tar`": ours / by_hand}
 
 
 def features(options: Options) -> Table:

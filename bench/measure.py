@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures the tables of docs/reference/performance.md and the README on the release build, and prints them.
 
-Each table runs in its own sandbox with no outside network. Needs root, Debian's wrk, the packages of
-`tools/setup tests`, and an otherwise idle machine.
+Each table runs in its own sandbox with no outside network. Needs root, Debian's wrk, the programs from
+`./run-tests prepare`, and an otherwise idle machine.
 """
 import argparse
 import os
@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Callable
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path += [str(ROOT / "tests" / folder) for folder in ("support", "cluster", "compat", "long")]
+sys.path += [str(ROOT / "tests" / folder) for folder in ("support", "cluster", "compat", "csi", "long")]
 import acl_cost  # noqa: E402
 import cluster_scale  # noqa: E402
 import container_cost  # noqa: E402

@@ -2,7 +2,7 @@
 """Compares the CPU time of writes and of ten-row pages on two servers, one with ten times the objects of the other.
 
 Each server has COUNT or 10 * COUNT dispatched jobs, service jobs, evaluations, deployments, allocations, tokens,
-variables, run records, service instances and finished periodic runs, and a tenth as many host volumes.
+variables, run records, service instances, CSI volumes and finished periodic runs, and a tenth as many host volumes.
 """
 import contextlib
 import http.client
@@ -14,6 +14,7 @@ from typing import Any, Callable, Iterator
 
 from drover import Agent, job, task, wait_for
 from harness import Options, Row, Table, number, ratio
+from storage import ALONE, Storage
 from token_agent import TokenAgent
 
 COUNT, PAIRS, REQUESTS = 400, 5, 20
@@ -27,7 +28,8 @@ server { heartbeat_grace = "1h" }
 """
 LISTS = ("jobs?", "jobs?reverse=true", "jobs/statuses?", "jobs/statuses?include_children=true&namespace=*",
          "evaluations?", "evaluations?reverse=true&namespace=*", "allocations?", "deployments?", "acl/tokens?",
-         "vars?", "vars?reverse=true", "runs?", "runs?namespace=*")
+         "vars?", "vars?reverse=true", "runs?", "runs?namespace=*", "volumes?type=csi",
+         "volumes?type=csi&plugin_id=dirs")
 LOOKUPS = ("service/web?namespace=*", "services?namespace=*&prefix=web")
 SERVICES_PER_ALLOCATION, VOLUMES_PER_NODE_MAX = 100, 1000
 
@@ -60,6 +62,8 @@ class FilledServer:
     def add_node(self, count: int) -> None:
         """Fills a node and kills its agent, so that later allocations are placed but start no processes."""
         with contextlib.ExitStack() as stack:
+            storage = Storage()
+            stack.callback(storage.destroy)
             client = Agent("client { disk_free_mb = 10000000 }", server=False, servers=[f"127.0.0.1:{self.agent.rpc}"])
             stack.push(client)
             client.start(ready=False)
@@ -69,10 +73,20 @@ class FilledServer:
             for index in range(min(count // 10, VOLUMES_PER_NODE_MAX)):
                 self.call("volume/host/register",
                           {"Volume": {"Name": f"volume-{index}", "NodeID": node, "HostPath": str(client.dir)}})
+            self.add_csi_volumes(storage, count)
             self.add_services("web", ["web"], 1)
             self.add_services("other", [f"other-{index}" for index in range(SERVICES_PER_ALLOCATION)],
                               max(1, count // SERVICES_PER_ALLOCATION))
             client.kill9()
+
+    def add_csi_volumes(self, storage: Storage, count: int) -> None:
+        self.call("jobs", {"Job": storage.plugin("node", "-plain", kind="service")})
+        storage.wait_healthy(self.agent, 1)
+        self.connection.close()  # it may have timed out
+        capabilities = [{"AccessMode": ALONE, "AttachmentMode": "file-system"}]
+        for name in (f"volume-{index}" for index in range(count)):
+            self.call(f"volume/csi/{name}", {"Volumes": [
+                {"ID": name, "ExternalID": name, "PluginID": "dirs", "RequestedCapabilities": capabilities}]})
 
     def add_services(self, job_id: str, names: list[str], count: int) -> None:
         services = [{"Name": name, "Provider": "nomad"} for name in names]
@@ -155,7 +169,7 @@ def requests(_: Options) -> Table:
             yield compare(f"`{path.rstrip('?')}`", servers, lambda server: server.read_page(path))
         for path in LOOKUPS:
             yield compare(f"`{path}`", servers, lambda server: server.call(path))
-        yield compare("A parent's row in `jobs/statuses`", servers,
+        yield compare("`jobs/statuses` for one parameterized job with that many children", servers,
                       lambda server: server.call("jobs/statuses", {"Jobs": [{"ID": "parent"}]}, "POST"))
         # The pause outlasts the reuse of a scan, which is ten times its duration.
         yield compare("`problems` after a write", servers, FilledServer.scan_health, requests=1, pause=1)
@@ -164,4 +178,4 @@ def requests(_: Options) -> Table:
             yield compare(name, servers, write)
         for server in servers:
             server.start_skipping_launches()
-        yield compare("A second with a skipped `prohibit_overlap` launch", servers, lambda _: time.sleep(1), requests=1)
+        yield compare("A periodic launch that `prohibit_overlap` skips", servers, lambda _: time.sleep(1), requests=1)

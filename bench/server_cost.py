@@ -84,7 +84,7 @@ def measure_registrations(cluster: list[Server], parameterized: bool) -> Results
     results = {}
     for callers, label in ((1, "one caller"), (32, "32 callers")):
         script.write_text(REGISTER_SCRIPT % (body, time.monotonic_ns()))
-        kind = "parameterized jobs" if parameterized else "jobs to schedule"
+        kind = "parameterized jobs" if parameterized else "jobs that need placement"
         results[f"Registrations per second of {kind}, {label}"] = wrk(
             [leader], "/", callers, 2, str(script)).requests_per_second
     if not parameterized:  # the backlog must not compete with the next run
