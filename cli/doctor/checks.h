@@ -35,7 +35,8 @@ void check_ports(const Host& host, AgentState agent, Report& report);
 std::shared_ptr<ports::ClusterTls> check_certificates(const Host& host, Report& report);
 void check_servers(const Host& host, AgentState agent, const std::shared_ptr<ports::ClusterTls>& tls,
                    Report& report);
-// Asks the cluster's servers for their time, which also shows whether they have removed this machine.
+// Asks the cluster's servers for their time, which also shows whether they are reachable, and whether they
+// have removed this machine.
 void check_clock_and_enrollment(const Host& host, AgentState agent, Report& report);
 
 // client_checks.cpp

@@ -9,9 +9,12 @@
 
 #include "agent/link/remote_cluster.h"
 #include "base/fd.h"
+#include "base/files.h"
 #include "base/host_port.h"
 #include "base/json.h"
 #include "cli/doctor/checks.h"
+#include "cli/framework/error_text.h"
+#include "daemon/enrollment.h"
 #include "daemon/join/plan.h"
 #include "http/client.h"
 #include "model/clock_skew.h"
@@ -147,8 +150,28 @@ ServerResult probe_rpc(const std::string& address, const std::shared_ptr<ports::
 ServerResult probe_gossip(const std::string& address) {
     const auto connected = http::Client({.connect_ns = kResponseTimeoutNs}).dial("http://" + address);
     if (connected) return {"its gossip port accepts TCP connections", ""};
-    return {connected.error().message(),
+    return {error_for_terminal(connected.error().message()),
             "Check the address, that the server runs, and that firewalls allow this port for TCP and UDP."};
+}
+
+// Reports the cluster's unreachable servers, except the configured ones, which check_servers() covers.
+void report_unreachable_peers(const agentconfig::AgentConfig& config, const Skews& skews, Report& report) {
+    const auto host_of = [](const std::string& address) {
+        const auto parsed = parse_host_port(address);
+        return parsed ? parsed->host : address;
+    };
+    std::set<std::string> covered;
+    for (const auto& address : daemon::join_plan(config).addresses) covered.insert(host_of(address));
+    if (config.server().enabled()) covered.insert(host_of(config.advertise().rpc()));
+    for (const auto& [address, skew] : skews) {
+        if (skew || covered.contains(host_of(address)) || says_peer_expired(skew.error()) ||
+            says_removed(skew.error()))
+            continue;
+        if (const Code code = skew.error().code();
+            code == Code::Unavailable || code == Code::DeadlineExceeded)
+            report.problem(Severity::Warning, "servers", address + ": " + skew.error().message(),
+                           "Check that this server runs, and that firewalls allow this TCP port.");
+    }
 }
 
 // Extracts the messages from a response of /v1/agent/health.
@@ -179,7 +202,15 @@ AgentState check_agent(const Host& host, Report& report) {
          response && response->status != 200 && mono_now() < deadline; response = ask())
         std::this_thread::sleep_for(std::chrono::milliseconds(250));
     if (!response && response.error().code() != Code::DeadlineExceeded) {
-        report.note("agent", "not running: nothing listens on " + socket);
+        const auto text = "not running: nothing listens on " + socket;
+        const bool has_state = path_exists(daemon::client_state_dir(host.config)) ||
+                               path_exists(join_path(host.config.data_dir(), "server"));
+        if (has_state)
+            report.problem(Severity::Warning, "agent", text,
+                           "Start it (`systemctl start drover`). If it stops again, read its log "
+                           "(`journalctl -u drover`).");
+        else
+            report.note("agent", text);
         return AgentState::Stopped;
     }
     if (response && response->status == 200) {
@@ -189,7 +220,7 @@ AgentState check_agent(const Host& host, Report& report) {
     report.problem(
         Severity::Error, "agent",
         "running, but unhealthy: " + (response ? health_messages(*response) : response.error().message()),
-        "Fix any problems below, then read the agent's log (`journalctl -u drover`).");
+        "Start with any problems below, then read the agent's log (`journalctl -u drover`).");
     return AgentState::Unhealthy;
 }
 
@@ -296,7 +327,9 @@ void check_clock_and_enrollment(const Host& host, AgentState agent, Report& repo
         "Turn on time synchronization on the machine that is wrong (`timedatectl set-ntp true`).";
     bool compared = false, removed = false;
     std::vector<std::string> differences, expired;
-    for (const auto& [address, skew] : measure_skews(host.config, agent)) {
+    const auto skews = measure_skews(host.config, agent);
+    report_unreachable_peers(host.config, skews, report);
+    for (const auto& [address, skew] : skews) {
         compared |= skew.has_value();
         if (skew && model::is_skewed(*skew))
             differences.push_back(fmt::format("{} the server at {}", model::describe_skew(*skew), address));
