@@ -145,7 +145,13 @@ void Heartbeats::expired(const std::string& node_id, uint64_t generation) {
         // Ignore this expiry if the timer was removed, or restarted by a heartbeat, just after it fired.
         if (found == timers_.end() || found->second.generation != generation) return;
         if (generation < first_generation_) return;
+        const bool extensible = found->second.due != 0;
         if (const int64_t more = extension(found->second); more > 0) {
+            if (extensible && found->second.due == 0)
+                log::warn("server.heartbeat",
+                          "no node is sending heartbeats, so this server may be cut off; waiting longer "
+                          "before marking the node down",
+                          {{"node_id", node_id}, {"wait", format_duration(more)}});
             found->second.id =
                 term_.after(more, [this, node_id, generation] { expired(node_id, generation); });
             return;

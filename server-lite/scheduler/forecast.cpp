@@ -398,8 +398,9 @@ class Forecaster {
             return out_.set_description(fmt::format("no ready node has the {} that it requests", need));
         out_.set_description(
             nodes_.empty() || wanted_ == 1
-                ? "no ready node meets its requirements, even when empty"
-                : fmt::format("the ready nodes cannot hold its gang of {}, even when empty", wanted_));
+                ? "no ready, eligible node meets its requirements, even when empty"
+                : fmt::format("the ready, eligible nodes cannot hold its gang of {}, even when empty",
+                              wanted_));
     }
 
     // Jobs without a time limit cannot backfill, so one allocation that never ends could let a large job keep

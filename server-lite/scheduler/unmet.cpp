@@ -58,12 +58,17 @@ void note_drivers(const State& state, const Job& job, std::vector<std::string>& 
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks()) missing.insert(task.driver());
     look_for(state, &model::Node::drivers, missing, known);
-    if (known.empty()) return;  // no node has reported its drivers yet
+    if (known.empty() || missing.empty()) return;  // `known` is empty until a node reports its drivers
+    Names detected;
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        for (const auto& [name, info] : node->drivers())
+            if (info.detected()) detected.insert(name);
+    });
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks())
             if (missing.contains(task.driver()))
                 notes.push_back(fmt::format("group \"{}\": task \"{}\": no node has the driver \"{}\"; {}",
-                                            group.name(), task.name(), task.driver(), there_are(known)));
+                                            group.name(), task.name(), task.driver(), there_are(detected)));
 }
 
 // Returns a node on which the driver is unhealthy, or null if there is none or the driver works on some node.

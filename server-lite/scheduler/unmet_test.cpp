@@ -74,6 +74,7 @@ TEST_F(UnmetTest, NamesWhatIsMissingAndTheAlternatives) {
     EXPECT_TRUE(notes(false).empty()) << "the nodes are yet to come";
     job_.set_datacenters(0, "*");
     task_->set_driver("java");
+    (*node_.mutable_drivers())["qemu"].set_detected(false);
     EXPECT_EQ(note(), "group \"g\": task \"t\": no node has the driver \"java\"; available: exec");
     task_->set_driver("exec");
     auto& volume = (*job_.mutable_task_groups(0)->mutable_volumes())["v"];

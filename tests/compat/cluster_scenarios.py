@@ -215,3 +215,5 @@ autopilot { enable_redundancy_zones = true }
             client.kill9()
         self.wait_equal(lambda: server.put("/v1/system/gc") or server.get("/v1/nodes"), [])
         self.assertEqual([volume["Name"] for volume in server.get("/v1/volumes?type=host")], ["false"])
+        if TARGET == "drover":
+            self.assertIn("no node is sending heartbeats", server.log())
