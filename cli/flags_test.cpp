@@ -101,6 +101,7 @@ TEST(Flags, ErrorsAreGos) {
     EXPECT_EQ(text({"-bogus"}), "flag provided but not defined: -bogus");
     EXPECT_EQ(text({"--bogus=1"}), "flag provided but not defined: -bogus");
     EXPECT_EQ(text({"-vrebose"}), "flag provided but not defined: -vrebose. Did you mean -verbose?");
+    EXPECT_EQ(text({"-verb"}), "flag provided but not defined: -verb. Did you mean -verbose?");
     EXPECT_EQ(text({"-adress=x"}), "flag provided but not defined: -adress. Did you mean -address?");
     EXPECT_EQ(text({"-n"}), "flag needs an argument: -n");
     EXPECT_EQ(text({"-n", "x"}), "invalid value \"x\" for flag -n: expected an integer");
@@ -253,6 +254,9 @@ TEST(CommandLine, UnknownWords) {
     Console typo;
     EXPECT_EQ(run_command_line({"jbo"}, typo.streams), 127);
     EXPECT_TRUE(ends_with(typo.err, "\nUnknown command \"jbo\". Did you mean \"job\"?\n")) << typo.err;
+    Console subcommand;
+    EXPECT_EQ(run_command_line({"cancel", "train"}, subcommand.streams), 127);
+    EXPECT_TRUE(ends_with(subcommand.err, "Did you mean \"job cancel\"?\n")) << subcommand.err;
     Console group;
     EXPECT_EQ(run_command_line({"job", "statsu", "web"}, group.streams), 1);
     EXPECT_EQ(group.err.find("Usage: drover job <subcommand> [options] [args]"), 0u);

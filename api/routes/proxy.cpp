@@ -18,12 +18,18 @@ std::string mark_of(const Exchange& exchange) {
     return exchange.audit ? exchange.audit->id() : "1";
 }
 
+// `owner` names the node or server whose agent was called.
+void fail_unreachable(Exchange& exchange, const std::string& owner, const Error& error) {
+    exchange.fail(500, fmt::format("cannot reach the agent of {}: {}", owner, error.message()));
+}
+
 // What the peer answers is passed on as it is: a connection that becomes something else there becomes it here too, and
 // a stream may be silent for as long as it likes. No thread waits for a node that does not answer. Only for requests
 // without a body.
-void tunnel_on(const ExchangePtr& exchange, Client& client, const std::string& address) {
+void tunnel_on(const ExchangePtr& exchange, Client& client, const std::string& address,
+               const std::string& owner) {
     auto peer = client.dial();
-    if (!peer) return exchange->fail(500, peer.error().message());
+    if (!peer) return fail_unreachable(*exchange, owner, peer.error());
     const auto& request = exchange->request;
     const bool upgrade = request.wants_websocket();
     auto head = fmt::format("{} {} HTTP/1.{}\r\nHost: {}\r\n{}: {}\r\n", request.method, request.target,
@@ -39,7 +45,7 @@ void tunnel_on(const ExchangePtr& exchange, Client& client, const std::string& a
     exchange->upgrade(make_tunnel(exchange, std::move(*peer), head + "\r\n"));
 }
 
-void send_on(const ExchangePtr& exchange, const std::string& address, bool tls) {
+void send_on(const ExchangePtr& exchange, const std::string& address, bool tls, const std::string& owner) {
     ClientOptions options;
     options.address = (tls ? "https://" : "http://") + address;
     if (tls) {
@@ -56,7 +62,7 @@ void send_on(const ExchangePtr& exchange, const std::string& address, bool tls) 
     options.read_timeout_ms = 90'000;  // the restart of a plugin may take 75 s
     auto client = Client::create(std::move(options));
     if (!client) return exchange->fail(500, client.error().message());
-    if (exchange->request.method == "GET") return tunnel_on(exchange, *client, address);
+    if (exchange->request.method == "GET") return tunnel_on(exchange, *client, address, owner);
     Client::RawRequest request{
         exchange->request.method, exchange->request.target, {}, exchange->request.body};
     request.headers[std::string(kForwarded)] = mark_of(*exchange);
@@ -64,7 +70,7 @@ void send_on(const ExchangePtr& exchange, const std::string& address, bool tls) 
         if (auto value = exchange->request.header(name); !value.empty())
             request.headers[std::string(name)] = value;
     auto reply = client->raw(request);
-    if (!reply) return exchange->fail(500, reply.error().message());
+    if (!reply) return fail_unreachable(*exchange, owner, reply.error());
     if (reply->status != 200) return exchange->fail(reply->status, reply->body);
     if (reply->body.empty()) return exchange->reply_empty();
     Response response;
@@ -89,7 +95,10 @@ void forward(const ExchangePtr& exchange, cluster::JudgeRequest request, std::st
                                     : fmt::format("unknown allocation ID \"{}\"", on->args.back()));
             const auto& address = found.http_address();
             if (address.empty()) return on->fail(404, fmt::format("No path to node \"{}\"", found.node_id()));
-            on->run_stream([on, address, tls = found.http_tls()] { send_on(on, address, tls); });
+            on->run_stream(
+                [on, address, tls = found.http_tls(), owner = "node " + short_id(found.node_id())] {
+                    send_on(on, address, tls, owner);
+                });
         });
 }
 
@@ -111,7 +120,9 @@ void route_to_server(const ExchangePtr& exchange, const std::string& server_id,
                 return on->fail(404, fmt::format("No path to server {:?}: check its advertise.http, or send "
                                                  "the request to it directly",
                                                  found.name()));
-            on->run_stream([on, found] { send_on(on, found.http_address(), found.http_tls()); });
+            on->run_stream([on, found] {
+                send_on(on, found.http_address(), found.http_tls(), "server " + found.name());
+            });
         });
 }
 

@@ -152,26 +152,68 @@ Status run_cluster_join(Invocation& in) {
     return {};
 }
 
-Status run_cluster_connect(Invocation& in) {
+Status check_acl_token(daemon::AgentEndpoint server, const std::string& token) {
+    if (token.empty()) return {};
+    server.acl_token = token;
+    const auto checked = server.call("/v1/acl/token/self");
+    if (!checked && checked.error().code() == Code::PermissionDenied)
+        return Error(Code::PermissionDenied,
+                     "the cluster does not know this ACL token, or it has expired: check that it is "
+                     "complete, or ask an operator for a new one");
+    return Status(checked).context("check the ACL token");
+}
+
+// Returns a profile for the cluster whose CA has this fingerprint, and saves that CA.
+Result<Profile> profile_for_cluster(const std::string& origin, const std::string& fingerprint,
+                                    const std::string& token) {
     constexpr size_t kSha256Digits = 64;
-    DROVER_TRY(const auto origin, parse_server_origin(in.args[0]));
-    const auto fingerprint = to_lower(in.args[1]);
     if (fingerprint.size() != kSha256Digits ||
         fingerprint.find_first_not_of("0123456789abcdef") != std::string::npos)
         return Error(Code::InvalidArgument,
                      "invalid CA fingerprint: expected the 64 digits that `drover cluster ca status` shows");
-    DROVER_TRY(const auto token, read_token_argument(in, 2));
-    DROVER_TRY(auto server, connect_pinned(origin, fingerprint, http::ProxyOptions::from_environment()));
-    server.endpoint.acl_token = token;
-    if (!token.empty())
-        DROVER_CHECK(server.endpoint.call("/v1/acl/token/self").context("check the ACL token"));
+    DROVER_TRY(const auto server,
+               connect_pinned(origin, fingerprint, http::ProxyOptions::from_environment()));
+    DROVER_CHECK(check_acl_token(server.endpoint, token));
     if (profile_directory().empty())
         return Error(Code::FailedPrecondition, "there is no home directory: set HOME");
     // Each CA has its own file, so that the current profile stays usable until it is replaced.
     const auto ca_file = join_path(profile_directory(), fmt::format("ca-{:.16}.pem", fingerprint));
     DROVER_CHECK(make_dirs(profile_directory()));
     DROVER_CHECK(write_file_durable(ca_file, server.ca.trust_bundle(), 0644));
-    DROVER_CHECK(save_profile({origin, ca_file, server.endpoint.options.tls.server_name, token}));
+    return Profile{origin, ca_file, server.endpoint.options.tls.server_name, token};
+}
+
+// Returns the current profile with the address of another server, which must have a certificate from the
+// profile's CA. A non-empty `token` replaces the profile's.
+Result<Profile> profile_for_other_server(const std::string& origin, const std::string& token) {
+    DROVER_TRY(auto profile, load_profile());
+    if (!profile)
+        return Error(Code::FailedPrecondition,
+                     "there is no CLI profile yet: add the CA's fingerprint, which `drover cluster ca "
+                     "status` shows, after the address");
+    profile->address = origin;
+    // The profile of a client machine names the client's certificate.
+    if (auto& name = profile->tls_server_name; name.starts_with("client."))
+        name.replace(0, name.find('.'), "server");
+    daemon::AgentEndpoint server;
+    server.origin = origin;
+    server.options.proxy = http::ProxyOptions::from_environment();
+    server.options.tls.ca_file = profile->ca_file;
+    server.options.tls.server_name = profile->tls_server_name;
+    DROVER_CHECK(server.call("/v1/cluster/ca?stale")
+                     .context("cannot verify that this is a server of the profile's cluster"));
+    DROVER_CHECK(check_acl_token(server, token));
+    if (!token.empty()) profile->token = token;
+    return std::move(*profile);
+}
+
+Status run_cluster_connect(Invocation& in) {
+    DROVER_TRY(const auto origin, parse_server_origin(in.args[0]));
+    DROVER_TRY(const auto token, read_token_argument(in, 2));
+    DROVER_TRY(const auto profile, in.args.size() == 1
+                                       ? profile_for_other_server(origin, token)
+                                       : profile_for_cluster(origin, to_lower(in.args[1]), token));
+    DROVER_CHECK(save_profile(profile));
     in.io.line(fmt::format("The CLI now uses {}. Delete {} to undo this.", origin, profile_path()));
     warn_of_overriding_variables(in);
     return {};
@@ -223,15 +265,17 @@ std::vector<Command> cluster_setup_commands() {
          .run = run_setup_command<run_cluster_join>},
         {.name = "cluster connect",
          .synopsis = "Sets up this user's CLI for a cluster",
-         .usage = "[options] <address> <fingerprint> [<token>]",
+         .usage = "[options] <address> [<fingerprint> [<token>]]",
          .description =
              "Verifies the server against the fingerprint of the cluster's CA, and saves the address, CA and "
-             "ACL token in ~/.config/drover. \"-\" reads the token from standard input.\n\nFlags and "
+             "ACL token in ~/.config/drover. \"-\" reads the token from standard input. With only an "
+             "address, "
+             "switches the saved profile to another server of the same cluster.\n\nFlags and "
              "environment variables override this profile. It is never used for another address.",
          .general = General::None,
          .flags = {token_file},
-         .args = {2, 3,
-                  "This command takes a server's address, a CA fingerprint and optionally an ACL token"},
+         .args = {1, 3,
+                  "This command takes a server's address, and optionally a CA fingerprint and an ACL token"},
          .run = run_setup_command<run_cluster_connect>},
     };
 }

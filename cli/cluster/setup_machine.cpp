@@ -24,8 +24,8 @@ Status check_holds_only(const std::string& directory, const std::vector<std::str
         if (!temporary && name != "lost+found" && std::ranges::count(allowed, name) == 0)
             return make_error(
                 Code::FailedPrecondition,
-                "the data directory is in use ({} exists): stop its agent and move the directory "
-                "aside, or set another data_dir",
+                "the data directory is in use ({} exists): set another data_dir, or drain the node if it "
+                "runs tasks, stop its agent and move the directory aside",
                 join_path(directory, name));
     }
     return {};
@@ -94,7 +94,8 @@ Status MachineSetup::check_committed() const {
     if (settings_.server != config_.server().enabled() || (settings_.client && !config_.client().enabled()))
         return make_error(
             Code::FailedPrecondition,
-            "this machine is already set up as a {}: to change its role, stop the agent and remove {} and {}",
+            "this machine is already set up as a {}: to change its role, drain the node if it runs tasks "
+            "(`drover node drain -enable NODE`), stop the agent, and remove {} and {}",
             config_.server().enabled() ? "server" : "client", cluster_file(), config_.data_dir());
     if (!settings_.advertise.empty() &&
         std::ranges::count(daemon::certificate_hosts(config_), settings_.advertise) == 0)

@@ -37,8 +37,8 @@ Result<PinnedServer> connect_pinned(const std::string& origin, const std::string
     cluster::ClusterCAResponse claimed;
     if (const auto fetched = unverified.call(kPath, "", &claimed); !fetched)
         return make_error(fetched.error().code(),
-                          "cannot get the cluster's CA from {}: {}; check that this is the HTTPS address of "
-                          "a running server",
+                          "cannot get the cluster's CA from {}: {}\nCheck that a server is running there, "
+                          "and that this is its HTTPS port (4646 by default).",
                           origin, fetched.error().message());
     auto& trust = server.endpoint.options.tls;
     for (const auto& authority : claimed.authorities())

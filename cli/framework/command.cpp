@@ -10,6 +10,7 @@
 #include "cli/framework/error_text.h"
 #include "cli/framework/exec_terminal.h"
 #include "cli/framework/flags.h"
+#include "cli/framework/profile.h"
 #include "cli/framework/support.h"
 #include "cli/output/format.h"
 
@@ -22,7 +23,8 @@ bool env_set(const char* name) {
 }
 
 void print_problem(const Streams& streams, std::string_view text, const char* colour) {
-    const auto shown = streams.err_is_terminal ? error_for_terminal(text) : std::string(text);
+    const auto shown =
+        streams.err_is_terminal ? error_for_terminal(text, profile_address()) : std::string(text);
     streams.err(for_terminal(streams.err_colour ? paint(shown, colour) : shown) + "\n");
 }
 
@@ -100,6 +102,8 @@ std::string unknown_word(std::string_view word, std::string_view prefix) {
             command.name.substr(prefix.size()).find(' ') == std::string_view::npos)
             known.emplace_back(command.name.substr(prefix.size()));
     auto close = closest(word, known);
+    if (size_t used = 0; prefix.empty() && find_command({"job", std::string(word)}, used) && used == 2)
+        close = fmt::format("job {}", word);
     return fmt::format("\nUnknown command \"{}{}\".{}", prefix, word,
                        close ? fmt::format(" Did you mean \"{}{}\"?", prefix, *close) : "");
 }

@@ -12,7 +12,7 @@ namespace {
 
 // Where an error arose. The same words need different advice: "Permission denied" can also be about a local
 // file, and "connection refused" about a node that the agent could not reach.
-enum class ErrorOrigin { Local, Connection, Agent };
+enum class ErrorOrigin { Any, Local, Connection, Agent };
 
 struct NextStep {
     ErrorOrigin origin;
@@ -22,16 +22,22 @@ struct NextStep {
 
 // The first match applies.
 constexpr NextStep kNextSteps[] = {
+    // Every valid token may read itself.
+    {ErrorOrigin::Agent, "self token: Permission denied$",
+     "This cluster does not know the token, or it has expired. Check DROVER_TOKEN, or ask an operator for a "
+     "new token."},
     {ErrorOrigin::Agent, "Permission denied$",
-     "Set DROVER_TOKEN to an ACL token that allows this, or run `drover login`. To see the current token, "
-     "run `drover acl token self`."},
+     "Set DROVER_TOKEN to a valid ACL token that allows this, or run `drover login` if the cluster has "
+     "single sign-on. To check the current token, run `drover acl token self`."},
     {ErrorOrigin::Agent, "ACL token (not found|expired)$",
      "Check that the token is correct and has not expired or been deleted."},
     {ErrorOrigin::Agent, "ACL support disabled$",
      "To use ACLs, set `enabled = true` in the acl block of every agent."},
-    {ErrorOrigin::Agent, "No cluster leader$",
+    {ErrorOrigin::Any, "No cluster leader$",
      "Try again in a few seconds. If this persists, check with `drover server members` that a majority of "
      "the servers is alive."},
+    {ErrorOrigin::Any, "cannot reach the agent of node ",
+     "To see whether the node is down, run `drover node status`."},
     {ErrorOrigin::Agent, "HTTP request to an HTTPS server",
      "Use an https:// address in DROVER_ADDR or -address."},
     {ErrorOrigin::Connection, "does not speak TLS", "Use an http:// address in DROVER_ADDR or -address."},
@@ -58,6 +64,10 @@ constexpr NextStep kNextSteps[] = {
     {ErrorOrigin::Local, "matched no deployments$", "To list the deployments, run `drover deployment list`."},
     {ErrorOrigin::Agent, "invalid deployment ID", "To list the deployments, run `drover deployment list`."},
 };
+
+constexpr std::string_view kProfileAdvice =
+    "Check that the agent is running. To switch your CLI profile to another server of this cluster, run "
+    "`drover cluster connect ADDRESS`.";
 
 constexpr std::string_view kStatusWrapper = "Unexpected response code: ";
 
@@ -136,24 +146,34 @@ std::string without_status(std::string_view text) {
     return out;
 }
 
-std::string error_for_terminal(std::string_view text) {
+std::string error_for_terminal(std::string_view text, std::string_view profile_address) {
     std::string out = without_status(text);
     const bool responded = out != text;
     const bool unreachable = rewrite_connection_error(out);
     RE2::GlobalReplace(&out,
                        R"((\w+) lookup failed: index error: Invalid UUID: encoding/hex: invalid byte: \S+ )",
                        "invalid \\1 ID: expected hexadecimal digits and dashes, found ");
+    RE2::GlobalReplace(&out, R"re(parse "([^"]+)": first path segment in URL cannot contain colon)re",
+                       "expected a URL, such as https://\\1 or http://\\1");
+    RE2::Replace(&out, "^flag provided but not defined: ", "Unknown flag ");
     out = without_error_counts(std::move(out));
 
-    if (out.find("Check DROVER_ADDR") != std::string::npos) return out;  // plain_error() gave the next step
+    const auto advise = [&](std::string_view advice) {
+        return fmt::format("{}\n{}", out.substr(0, out.find_last_not_of('\n') + 1), advice);
+    };
+    if (!responded && !profile_address.empty() &&
+        text.find(fmt::format("\"{}/v1/", profile_address)) != std::string_view::npos &&
+        RE2::PartialMatch(out, "cannot (connect to|resolve) "))
+        return advise(kProfileAdvice);
     // Commands also connect to Vault, Consul and download sites, but those errors do not name an API request.
     const bool to_agent = unreachable && RE2::PartialMatch(text, R"(/v1/[^"]*": )");
     const auto origin = responded  ? ErrorOrigin::Agent
                         : to_agent ? ErrorOrigin::Connection
                                    : ErrorOrigin::Local;
     for (const auto& step : kNextSteps)
-        if (step.origin == origin && RE2::PartialMatch(trim(out), step.pattern))
-            return out.substr(0, out.find_last_not_of('\n') + 1) + "\n" + step.advice;
+        if ((step.origin == origin || step.origin == ErrorOrigin::Any) &&
+            RE2::PartialMatch(trim(out), step.pattern))
+            return advise(step.advice);
     return out;
 }
 

@@ -11,7 +11,7 @@ namespace drover::cli {
 std::string without_status(std::string_view text);
 
 // Removes all wrappers, and adds a line with the next step if the error is of a common kind. Returns other
-// text unchanged.
-std::string error_for_terminal(std::string_view text);
+// text unchanged. `profile_address` is the address in the user's CLI profile, if there is one.
+std::string error_for_terminal(std::string_view text, std::string_view profile_address = "");
 
 }  // namespace drover::cli

@@ -18,6 +18,9 @@ TEST(ErrorText, WrappersAreRemoved) {
         {"Retrying (Unexpected response code: 500 (busy))", "Retrying (busy)"},
         {"Unexpected response code: 500 (a); Unexpected response code: 500 (b)", "a; b"},
         {"Unexpected response code: 502 (Unexpected response code: 500 (rpc error: a))", "a"},
+        {"flag provided but not defined: -a. Did you mean -b?", "Unknown flag -a. Did you mean -b?"},
+        {"invalid address 'a:1': parse \"a:1\": first path segment in URL cannot contain colon",
+         "invalid address 'a:1': expected a URL, such as https://a:1 or http://a:1"},
         {"Unexpected response code: 404", "The agent responded with HTTP status 404"},
         {"Error: Unexpected response code: 404 ()", "Error: The agent responded with HTTP status 404"},
         {"failed: rpc error: code = Unknown desc = no shell", "failed: no shell"},
@@ -36,7 +39,11 @@ TEST(ErrorText, CommonErrorsNameTheNextStep) {
     const std::string request = "Get \"https://a:1/v1/jobs\": ";
     const std::pair<std::string, const char*> cases[] = {
         {"Unexpected response code: 403 (Permission denied)", "Permission denied\nSet DROVER_TOKEN"},
+        {"Error fetching self token: Unexpected response code: 403 (Permission denied)", "it has expired"},
         {"Unexpected response code: 500 (No cluster leader)", "No cluster leader\nTry again"},
+        {"Error submitting the run: No cluster leader", "No cluster leader\nTry again"},
+        {"Unexpected response code: 500 (cannot reach the agent of node 1a: dial tcp a:1: i/o timeout)",
+         "node 1a: cannot connect to a:1: timed out\nTo see whether the node is down"},
         {"Unexpected response code: 400 (Client sent an HTTP request to an HTTPS server)",
          "\nUse an https://"},
         {"Unexpected response code: 500 (alloc lookup failed: index error: Invalid UUID: encoding/hex: "
@@ -62,10 +69,10 @@ TEST(ErrorText, SimilarErrorsOfOtherOriginGetNoAdvice) {
         EXPECT_EQ(error_for_terminal(text), "cannot connect to a:1: connection refused");
 }
 
-TEST(ErrorText, AdviceIsNotRepeated) {
-    EXPECT_EQ(
-        error_for_terminal("Get \"http://a:1/v1/jobs\": dial tcp a:1: connect: refused. Check DROVER_ADDR"),
-        "cannot connect to a:1: refused. Check DROVER_ADDR");
+TEST(ErrorText, AnUnreachableProfileAddressSuggestsAnotherServer) {
+    const std::string error = "Get \"https://a:1/v1/jobs\": dial tcp a:1: i/o timeout";
+    testing::shows(error_for_terminal(error, "https://a:1"), "`drover cluster connect ADDRESS`");
+    testing::shows(error_for_terminal(error, "https://b:1"), "DROVER_ADDR or -address");
 }
 
 TEST_F(ErrorTextTest, OnlyATerminalGetsThePlainText) {

@@ -22,7 +22,10 @@ Status unknown_flag(const Command& command, std::string_view name) {
     for (const auto& flag : command.flags) known.emplace_back(flag.name);
     if (command.general == General::Api)
         for (const auto& flag : general_flags()) known.emplace_back(flag.name);
-    const auto close = closest(name, known);
+    const auto completes = [&](const std::string& flag) { return flag.starts_with(name); };
+    const auto close = std::ranges::count_if(known, completes) == 1
+                           ? std::optional(*std::ranges::find_if(known, completes))
+                           : closest(name, known);
     return make_error(Code::InvalidArgument, "flag provided but not defined: -{}{}", name,
                       close ? fmt::format(". Did you mean -{}?", *close) : "");
 }

@@ -63,6 +63,10 @@ Result<std::optional<Profile>> load_profile() {
     return std::optional(std::move(*profile));
 }
 
+std::string profile_address() {
+    return load_profile().value_or(std::nullopt).value_or(Profile()).address;
+}
+
 Status save_profile(const Profile& profile) {
     const auto path = profile_path();
     if (path.empty()) return Error(Code::FailedPrecondition, "there is no home directory: set HOME");

@@ -18,6 +18,8 @@ std::string profile_path();
 
 // Returns nullopt if the user has no profile.
 Result<std::optional<Profile>> load_profile();
+// Returns "" if the user has no usable profile.
+std::string profile_address();
 // Keeps a profile with another token as profile.json.previous, since it may hold the token's only copy.
 Status save_profile(const Profile& profile);
 

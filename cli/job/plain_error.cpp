@@ -8,12 +8,10 @@ namespace drover::cli {
 
 std::string plain_error(const Error& error, std::string_view capability) {
     const std::string text = without_status(error.message());
-    const bool responded = error.message().starts_with("Unexpected response code: ");
     if (text == "Permission denied")
         return fmt::format(
-            "Permission denied: this needs a token with the capability {} in the namespace. Check "
-            "DROVER_TOKEN "
-            "and DROVER_NAMESPACE, or ask an operator",
+            "Permission denied: this needs a valid token with the capability {} in the namespace. Check the "
+            "token with `drover acl token self`, and DROVER_NAMESPACE",
             capability);
     std::vector<std::string> findings;
     for (const auto& line : split(text, '\n')) {
@@ -22,8 +20,7 @@ std::string plain_error(const Error& error, std::string_view capability) {
         if (!finding.empty() && !finding.ends_with(" occurred:")) findings.emplace_back(finding);
     }
     if (findings.empty() || error.message().ends_with(" ()")) return error.message();
-    const bool unreachable = !responded && text.find("onnection refused") != std::string::npos;
-    return join(findings, "; ") + (unreachable ? ". Check DROVER_ADDR, and that the agent is running" : "");
+    return join(findings, "; ");
 }
 
 }  // namespace drover::cli

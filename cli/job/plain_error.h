@@ -8,8 +8,8 @@
 
 namespace drover::cli {
 
-// Returns the server's own message on one line, without the HTTP status. Adds the next step if the agent is
-// unreachable, or if it refused the token without a reason: `capability` is what the request needs.
+// Returns the server's own message on one line, without the HTTP status. Adds the next step if the agent
+// refused the token without a reason: `capability` is what the request needs.
 std::string plain_error(const Error& error, std::string_view capability = "read-job");
 
 }  // namespace drover::cli

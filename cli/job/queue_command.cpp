@@ -85,16 +85,11 @@ std::vector<std::string> wait_explanation(const model::QueuedJob& job, int64_t n
     return lines;
 }
 
-std::vector<std::string> queue_explanation(api::Client& client, const model::Evaluation& eval,
-                                           int64_t now_ns) {
-    if (eval.status() != model::kEvalStatusBlocked || eval.type() != model::kJobTypeBatch) return {};
+std::vector<std::string> queue_explanation(api::Client& client, const std::string& ns,
+                                           const std::string& job_id, int64_t now_ns) {
     cluster::QueueStatus queue;
-    if (!client.get_message("/v1/queue", queue, {{"namespace", eval.namespace_()}, {"job", eval.job_id()}}) ||
-        queue.jobs().empty()) {
-        // Older servers report only the position.
-        if (eval.queue_place() == 0) return {};
-        return {queue_place_line(eval.queue_place(), eval.queue_length())};
-    }
+    if (!client.get_message("/v1/queue", queue, {{"namespace", ns}, {"job", job_id}}) || queue.jobs().empty())
+        return {};
     const auto& job = queue.jobs(0);
     auto lines = wait_explanation(job, now_ns);
     if (job.position() == 0) return lines;
@@ -104,6 +99,16 @@ std::vector<std::string> queue_explanation(api::Client& client, const model::Eva
             lines.push_back(
                 fmt::format("Namespace {} has {:.0f}% of the recent usage; its fair share is {:.0f}%",
                             quoted(share.namespace_()), 100 * share.usage(), 100 * share.target()));
+    return lines;
+}
+
+std::vector<std::string> queue_explanation(api::Client& client, const model::Evaluation& eval,
+                                           int64_t now_ns) {
+    if (eval.status() != model::kEvalStatusBlocked || eval.type() != model::kJobTypeBatch) return {};
+    auto lines = queue_explanation(client, eval.namespace_(), eval.job_id(), now_ns);
+    // Older servers report only the position.
+    if (lines.empty() && eval.queue_place() != 0)
+        lines.push_back(queue_place_line(eval.queue_place(), eval.queue_length()));
     return lines;
 }
 

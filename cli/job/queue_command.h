@@ -10,6 +10,10 @@ namespace drover::cli {
 // Returns lines that say why the job waits and until when.
 std::vector<std::string> wait_explanation(const model::QueuedJob& job, int64_t now_ns);
 
+// Fetches and explains the job's queue position. Returns nothing if the job is not listed in the queue.
+std::vector<std::string> queue_explanation(api::Client& client, const std::string& ns,
+                                           const std::string& job_id, int64_t now_ns);
+
 // Fetches and explains the queue position of a blocked evaluation's job. Returns nothing for other
 // evaluations.
 std::vector<std::string> queue_explanation(api::Client& client, const model::Evaluation& eval,

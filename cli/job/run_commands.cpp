@@ -9,8 +9,10 @@
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/plain_error.h"
+#include "cli/job/queue_command.h"
 #include "cli/job/run_ref.h"
 #include "cli/output/run_text.h"
+#include "model/runs.h"
 #include "proto/cluster/runs.pb.h"
 
 namespace drover::cli {
@@ -80,6 +82,10 @@ int show_run(Invocation& in, api::Client& client) {
     pairs.emplace_back("Submitted", format_time(run->submit_time()));
     if (run->ended()) pairs.emplace_back("Ended", format_time(run->finish_time()));
     in.io.line(key_values(pairs) + "\n\n" + indexes_table(*run, in.on("verbose")));
+    if (run->counts().contains(std::string(model::kRunWaiting)))
+        if (const auto lines = queue_explanation(client, run->namespace_(), run->job_id(), in.io.clock());
+            !lines.empty())
+            in.io.line("\n" + join(lines, "\n"));
     if (run->archived()) in.io.line("\nThe job and its logs have been garbage-collected.");
     return kExitOk;
 }

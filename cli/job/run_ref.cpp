@@ -43,9 +43,9 @@ Result<model::Run> get_run(api::Client& client, const std::string& job_id, bool 
         query.emplace_back("index", std::to_string(*index));
         query.emplace_back("wait", fmt::format("{}ms", wait_ms));
     }
-    DROVER_TRY(const auto reply, retry_while_unavailable([&] {
-                   return client.get("/v1/run/" + api::escape_segment(job_id), query);
-               }));
+    const auto get = [&] { return client.get("/v1/run/" + api::escape_segment(job_id), query); };
+    // A command that follows a run outlasts an outage. A single lookup reports it at once.
+    DROVER_TRY(const auto reply, index ? retry_while_unavailable(get) : get());
     model::Run run;
     DROVER_CHECK(model::json::decode(reply.body, run));
     if (index) *index = reply.index();

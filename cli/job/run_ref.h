@@ -21,8 +21,8 @@ struct RunRef {
 // Parses "RUN", "RUN[3]" or "RUN[0-9,12]".
 Result<RunRef> parse_run_ref(std::string_view text);
 
-// Reads a run, and retries while the servers are unavailable. `brief` omits its indexes. With `index`, waits
-// up to `wait_ms` for a change after that index, and updates it.
+// Reads a run. `brief` omits its indexes. With `index`, waits up to `wait_ms` for a change after that index,
+// updates it, and retries while the servers are unavailable.
 Result<model::Run> get_run(api::Client& client, const std::string& job_id, bool brief,
                            uint64_t* index = nullptr, int64_t wait_ms = 60'000);
 

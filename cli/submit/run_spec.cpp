@@ -205,8 +205,8 @@ std::vector<Flag> run_spec_flags() {
         {"requeue", kBool, "Run the command again if it is preempted or its node fails."},
         {"retries", kInt, "How many times to retry the command if it fails.", "0"},
         {"signal", kText,
-         "Signal all processes before the time limit or a preemption: USR1@5m sends SIGUSR1 five minutes "
-         "before."},
+         "Signal all processes before a stop: USR1@5m sends SIGUSR1 five minutes before the time limit. "
+         "Before a preemption, nodes wait at most 30 seconds by default."},
         {"time", kText, "The time limit, such as 90m, 2d or 1-12:00:00. Default: the namespace's."},
         {"tty", kBool, "Connect the command, such as a shell, to this terminal."},
     };

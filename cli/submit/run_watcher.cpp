@@ -104,9 +104,9 @@ void RunWatcher::report_wait() {
                            : "";
     print_run_note(io_, place + wait_explanation(job, io_.clock()).front());
     if (job.reason() == "never-fits")
-        print_run_note(io_, fmt::format("The run waits until that changes. To request fewer resources, first "
-                                        "run: drover job cancel {}",
-                                        ref_.job_id));
+        print_run_note(
+            io_,
+            fmt::format("The run waits until that changes. To cancel it: drover job cancel {}", ref_.job_id));
 }
 
 bool RunWatcher::requeues(const std::string& group) {

@@ -129,7 +129,7 @@ TEST_F(Submit, RefusalsArePlainSentences) {
     shows(refusal(Error(Code::InvalidArgument, "2 errors occurred:\n\t* one (1)\n\t* two\n")),
           "Error submitting the run: one (1); two\n");
     shows(refusal(Error(Code::PermissionDenied, "Permission denied")),
-          "run: Permission denied: this needs a token with the capability submit-job");
+          "run: Permission denied: this needs a valid token with the capability submit-job");
     EXPECT_EQ(plain_error(Error(Code::Unknown, "rpc error: code = Unknown desc = no shell")), "no shell");
 }
 

@@ -40,7 +40,8 @@ class MachineSetup(MachinesTest):
                 (f"{join} {used}", "used"),
                 (f"{join}:1 {token}", "connection refused"),
                 (f"drover cluster join {client.address} {token}", "certificate is for client.global.nomad"),
-                (f"drover cluster connect {server.address} {pin} {uuid.uuid4()}", "check the ACL token"),
+                (f"drover cluster connect {server.address} {pin} {uuid.uuid4()}", "does not know this ACL token"),
+                (f"drover cluster connect {server.address}", "no CLI profile yet"),
                 ("drover cluster init -cert-ttl 1s", "expected 5s"),
                 (f"drover cluster init -advertise {new.address}:4646", "without a port")):
             with self.subTest(message):
@@ -99,6 +100,21 @@ class MachineSetup(MachinesTest):
         server.profile.write_text("{")
         self.assertIn(str(server.profile), server.error("drover node status"))
         server.ok(elsewhere, NOMAD_TOKEN=printed.token)
+
+    def test_outage_of_the_profiles_server(self) -> None:
+        first, second, foreign = self.machines("first", "second", "foreign")
+        second.ok(Printed(first.ok("drover cluster init")).join_server)
+        foreign.ok("drover cluster init")
+        self.assert_refused(first, f"drover cluster connect {foreign.address}", "unknown authority")
+        first.ok(f"drover cluster connect {second.address}")
+        self.assertEqual(json.loads(first.profile.read_text())["Address"], f"https://{second.address}:4646")
+        self.assertIn("management", first.ok("drover acl token self"))
+
+        wait_for("two peers", lambda: len(first.get("/v1/status/peers")) == 2)
+        second.kill()
+        self.assertIn("connection refused", first.error("drover runs some-run"))
+        self.assertRegex(second.run("drover doctor").stdout, r"warning +agent +not running.*\n *Fix: ")
+        self.assertRegex(first.run("drover doctor").stdout, f"warning +servers +{second.address}:4647")
 
     def test_join_replaces_a_former_profile_of_this_machine(self) -> None:
         server, reused, workstation = self.machines("server", "reused", "workstation")

@@ -128,6 +128,7 @@ class SharedGpuCluster(unittest.TestCase):
         self.wait_only_running(finetune=1, short=1)
         self.assertRegex(self.next_step(), r"(?s)\bpretrain\b.*\blong\b")
         self.assertNotIn("pretrain", self.shell("bob queue -namespace '*'"))
+        self.assertIn("Expected start: ", self.shell("alice runs $pretrain"))
         before = wait_for("short is charged", lambda: "short" in (used := self.gpu_seconds()) and used)
         self.server.kill9()
         self.server.start(ready=False)
