@@ -24,7 +24,8 @@ endforeach()
 install(FILES ${packaging}/agent.hcl ${units} ${packaging}/grafana-dashboard.json
   ${packaging}/prometheus-rules.yml DESTINATION share/drover)
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md
-  ${CMAKE_SOURCE_DIR}/SECURITY.md ${packaging}/doc/copyright DESTINATION share/doc/drover)
+  ${CMAKE_SOURCE_DIR}/CONTRIBUTING.md ${CMAKE_SOURCE_DIR}/SECURITY.md ${packaging}/doc/copyright
+  DESTINATION share/doc/drover)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs ${CMAKE_SOURCE_DIR}/examples DESTINATION share/doc/drover)
 
 # The plugin protocol, for plugins in other languages. They find it from the path of `drover`, also in a build tree.

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-# drover's Debian package in an image. From the top of the checkout, after the package is built:
-#   DOCKER_BUILDKIT=1 docker build -f packaging/Dockerfile -t drover build/release
+# drover's Debian package in an image. From the top of the checkout, after tools/release:
+#   docker build -f packaging/Dockerfile -t drover build/dist
 ARG BASE=debian:12-slim
 FROM ${BASE}
 
