@@ -63,8 +63,7 @@ open("plain", "w").write("plain")
 class ArtifactsTest : public ::testing::Test {
  protected:
     void SetUp() override {
-        char name[] = "/tmp/drover-artifacts-XXXXXX";
-        dir_ = ::mkdtemp(name);
+        ASSERT_TRUE(created_);
         ASSERT_EQ(::chmod(dir_.c_str(), 0711), 0);
         ASSERT_TRUE(make_dirs(dir_ + "/web", 0755));
         ASSERT_TRUE(make_dirs(dir_ + "/alloc/a1/task/local", 0755));
@@ -133,7 +132,9 @@ class ArtifactsTest : public ::testing::Test {
         return read_file(dir_ + "/alloc/a1/task/local/" + path).value_or("(none)");
     }
 
-    std::string dir_;
+    // The name is final before the server's thread starts.
+    std::string dir_ = "/tmp/drover-artifacts-XXXXXX";
+    const bool created_ = ::mkdtemp(dir_.data()) != nullptr;
     Server server_{[this](Peer& peer) { serve(peer); }};
     cloud::testing::FakeApi gcs_;
     agentconfig::Client client_;
@@ -322,14 +323,13 @@ TEST_F(ArtifactsTest, DecodesGzipContentEncoding) {
 }
 
 TEST_F(ArtifactsTest, CancelAbortsAStalledDownload) {
-    std::promise<void> begun;
-    Server silent([&](Peer& peer) {
-        peer.read_request();
-        begun.set_value();
-        peer.read();
-    });
     for (const char* source : {"http://127.0.0.1:{}/x", "git::http://127.0.0.1:{}/x.git"}) {
-        begun = {};
+        std::promise<void> begun;
+        const Server silent([&](Peer& peer) {
+            peer.read_request();
+            begun.set_value();
+            peer.read();
+        });
         std::promise<std::string> answer;
         TaskArtifacts wanted{.alloc_dir = dir_ + "/alloc/a1",
                              .artifacts = {artifact(fmt::format(fmt::runtime(source), silent.port()))}};

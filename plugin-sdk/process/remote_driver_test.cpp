@@ -2,9 +2,31 @@
 // Tests that an outage of the external queue neither loses, duplicates nor ends tasks.
 #include "drover/remote_driver.h"
 
+#include <pthread.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <ctime>
+
 #include "drover/config.h"
 #include "drover/process_task.h"
 #include "plugin-sdk/process/remote_fixture.h"
+
+#ifdef DROVER_SANITIZED
+// std::timed_mutex calls this function, which Clang 16's thread sanitizer does not intercept. This version
+// takes the lock through one that it does.
+extern "C" int pthread_mutex_clocklock(pthread_mutex_t* mutex, clockid_t clock,
+                                       const timespec* deadline) noexcept {
+    while (::pthread_mutex_trylock(mutex) != 0) {
+        timespec now{};
+        ::clock_gettime(clock, &now);
+        if (std::pair(now.tv_sec, now.tv_nsec) >= std::pair(deadline->tv_sec, deadline->tv_nsec))
+            return ETIMEDOUT;
+        ::usleep(1000);
+    }
+    return 0;
+}
+#endif
 
 namespace drover::sdk::remote_test {
 namespace {
