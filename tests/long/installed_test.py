@@ -163,7 +163,9 @@ class Upgrade(InRoot):
         work = self.scratch()
         files = subprocess.check_output(["git", "-C", SOURCE, "archive", f"{commit}:packaging"])
         subprocess.run(["tar", "-C", work, "--no-same-permissions", "-x"], input=files, umask=0o022, check=True)
-        for name, target in (("debian", "DEBIAN"), ("agent.hcl", CONFIG),
+        # Where agent.hcl is no conffile, postinst copies it into place.
+        config = CONFIG if (work / "debian/conffiles").exists() else "usr/share/drover/agent.hcl"
+        for name, target in (("debian", "DEBIAN"), ("agent.hcl", config),
                              ("drover.service", "lib/systemd/system/drover.service")):
             os.renames(work / name, work / "package" / target)
         (work / "package/DEBIAN/control").write_text(
@@ -171,6 +173,7 @@ class Upgrade(InRoot):
         self.inside("dpkg-deb", "--build", work / "package")
         self.inside("dpkg", "--purge", "drover")
         self.inside("dpkg", "--install", work / "package.deb")
+        self.assertTrue((self.root / CONFIG).exists())
 
     def check_install_keeps_configuration(self) -> None:
         def configuration() -> dict[Path, str]:
