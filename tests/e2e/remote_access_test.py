@@ -271,7 +271,7 @@ class RemoteAccess(unittest.TestCase):
         self.refused("disable_remote_exec", "port-forward", alloc, "echo")
         self.refused("disable_remote_exec", "cp", str(self.file), f"{alloc}:alloc/data/")
         node.kill9()
-        self.refused("cannot reach the agent of node", "alloc", "logs", alloc)
+        self.refused("cannot reach the agent of node", "logs", alloc)
         done = self.cli("top")
         self.assertRegex(done.stdout, r"default +host +t ")
         self.assertIn("No usage data for 1 of 3 allocations", done.stderr)
