@@ -168,6 +168,7 @@ class Upgrade(InRoot):
         for name, target in (("debian", "DEBIAN"), ("agent.hcl", config),
                              ("drover.service", "lib/systemd/system/drover.service")):
             os.renames(work / name, work / "package" / target)
+        (work / "package" / CONFIG).parent.mkdir(parents=True, exist_ok=True)
         (work / "package/DEBIAN/control").write_text(
             "Package: drover\nVersion: 0.1.0\nArchitecture: all\nMaintainer: nobody\nDescription: released layout\n")
         self.inside("dpkg-deb", "--build", work / "package")
