@@ -269,8 +269,7 @@ std::vector<Command> cluster_setup_commands() {
          .description =
              "Verifies the server against the fingerprint of the cluster's CA, and saves the address, CA and "
              "ACL token in ~/.config/drover. \"-\" reads the token from standard input. With only an "
-             "address, "
-             "switches the saved profile to another server of the same cluster.\n\nFlags and "
+             "address, switches the saved profile to another server of the same cluster.\n\nFlags and "
              "environment variables override this profile. It is never used for another address.",
          .general = General::None,
          .flags = {token_file},
