@@ -315,7 +315,9 @@ TEST_F(AllocRegistryTest, TheOldestEndedAllocationsAreCollectedAndNotRunAgain) {
     EXPECT_TRUE(agent_->registry->find(ids[0])) << "the servers do not know of its end yet";
     for (size_t i = 0; i < ids.size(); ++i) {
         agent_->registry->acknowledged(ids[i], "complete");
-        if (i < 2) EXPECT_TRUE(gone(ids[i]));
+        if (i < 2) {
+            EXPECT_TRUE(gone(ids[i]));
+        }
     }
     EXPECT_TRUE(agent_->registry->find(ids[3]));
     EXPECT_TRUE(agent_->registry->wanted(list_).empty());

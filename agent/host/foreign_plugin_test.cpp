@@ -87,12 +87,15 @@ TEST_F(ForeignPlugin, ATaskIsNotOverBecauseItsPluginIsShutDown) {
         const int waits = driver_service_.waits;
         open = (*driver)->wait_task("t1", failed.done());
         ASSERT_TRUE(eventually([&] { return driver_service_.waits > waits; }));
-        if (dies) ASSERT_EQ(::kill(only().pid, SIGKILL), 0);
+        if (dies) {
+            ASSERT_EQ(::kill(only().pid, SIGKILL), 0);
+        }
         const auto error = failed.get().error();
         EXPECT_EQ(outcome_unknown(error), dies) << error.message();
         // The answer of one that dies may get lost on the way.
-        if (!dies)
+        if (!dies) {
             EXPECT_NE(error.message().find("my database is down"), std::string::npos) << error.message();
+        }
     }
 }
 
@@ -147,7 +150,9 @@ TEST_F(ForeignPlugin, WhatCannotBeUsedIsRefusedWithAReason) {
                 }()}});
         EXPECT_TRUE(eventually([&] { return only().reason.find(expected) != std::string::npos; }))
             << expected << ": " << only().reason;
-        if (final) EXPECT_EQ(only().state, PluginState::Failed) << expected;
+        if (final) {
+            EXPECT_EQ(only().state, PluginState::Failed) << expected;
+        }
         EXPECT_EQ(base_.configured, 0);
         host_->stop(StopKind::Dev);
         host_.reset();

@@ -142,7 +142,9 @@ TEST_F(EnvTest, LabelsAndKeysAreFoundAsTheJobWritesThem) {
     EXPECT_EQ(env.env["PORT"], "8080");
     EXPECT_EQ(hcl_variables(env).at("NOMAD_PORT_http-main"), "8080");  // in `config`
     for (const auto& [name, value] : env.env)
-        if (name.starts_with("NOMAD_")) EXPECT_EQ(name, env_key(name));
+        if (name.starts_with("NOMAD_")) {
+            EXPECT_EQ(name, env_key(name));
+        }
 }
 
 TEST_F(EnvTest, Interpolation) {

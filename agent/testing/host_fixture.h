@@ -95,7 +95,9 @@ class HostTest : public ::testing::Test {
         for (auto& thread : threads_) thread.join();
         EXPECT_TRUE(remove_tree(dir_));
         auto group = cgroup::Cgroup::open("drover-test-" + std::to_string(::getpid()));
-        if (group) EXPECT_TRUE(group->remove(5 * kSecond));
+        if (group) {
+            EXPECT_TRUE(group->remove(5 * kSecond));
+        }
     }
 
     void install_mock() {

@@ -106,7 +106,9 @@ TEST_F(HttpsTest, HandlesLargeResponsesAndPipelining) {
         if (got->wait_for == 0 && got->bytes == 0) break;
         all.append(buffer, got->bytes);
         pollfd entry{connection.fd(), POLLIN, 0};
-        if (got->wait_for != 0) ASSERT_GT(::poll(&entry, 1, 60'000), 0) << all;
+        if (got->wait_for != 0) {
+            ASSERT_GT(::poll(&entry, 1, 60'000), 0) << all;
+        }
     }
     EXPECT_NE(all.find("HTTP/1.1 200 OK"), all.rfind("HTTP/1.1 200 OK"));
 }

@@ -151,7 +151,9 @@ TEST_F(TroubleTest, AFullDiskIsAnErrorForALogNotTheProcesssEnd) {
     EXPECT_TRUE(write_file(dir_ + "/all", std::string(4096, 'x')));
     auto spool = LogSpool::open(dir_);
     EXPECT_FALSE(spool);
-    if (!spool) EXPECT_EQ(spool.error().code(), Code::ResourceExhausted) << spool.error().message();
+    if (!spool) {
+        EXPECT_EQ(spool.error().code(), Code::ResourceExhausted) << spool.error().message();
+    }
     ::unlink((dir_ + "/all").c_str());
     spool = LogSpool::open(dir_);
     EXPECT_TRUE(spool);

@@ -2,6 +2,7 @@
 // Tests watching and signalling children and unrelated processes, also when seccomp blocks pidfds.
 #include "base/process_exit.h"
 
+#include <fcntl.h>
 #include <gtest/gtest.h>
 #include <poll.h>
 #include <signal.h>
@@ -26,9 +27,10 @@ class ProcessExit : public ::testing::TestWithParam<int> {
     // a separate thread, because the filter cannot be removed.
     static void with_refusal(const std::function<void()>& work) {
         std::thread([&] {
-            if (GetParam() != 0)
+            if (GetParam() != 0) {
                 ASSERT_TRUE(
                     refuse_calls({{SYS_pidfd_open, GetParam()}, {SYS_pidfd_send_signal, GetParam()}}));
+            }
             work();
         }).join();
     }

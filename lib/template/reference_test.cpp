@@ -65,8 +65,9 @@ TEST(TemplateReference, IsCompleteAndCurrent) {
                              job_functions());
     ASSERT_EQ(page.errors, "") << "edit lib/template/reference.md.in";
     const auto path = join_path(root, "docs/reference/template-functions.md");
-    if (const char* rewrite = std::getenv("DROVER_GOLDEN_REWRITE"); rewrite && *rewrite == '1')
+    if (const char* rewrite = std::getenv("DROVER_GOLDEN_REWRITE"); rewrite && *rewrite == '1') {
         ASSERT_TRUE(write_file(path, page.text, 0644));
+    }
     EXPECT_TRUE(read_file(path).value_or("") == page.text)
         << path << " is stale: run with DROVER_GOLDEN_REWRITE=1";
 }

@@ -219,8 +219,12 @@ TEST_F(ProcessTaskTest, HoldsTheFifoUntilItIsEmptyOrNobodyCanAskForIt) {
         EXPECT_EQ(end_of(task).exit_code, 0);
         const pid_t shim = live_shim(task->dir());
         EXPECT_TRUE(process_alive(shim));  // nobody has read: the bytes live as long as it holds the FIFO
-        if (!removed) EXPECT_EQ(read_file(spec.stdout_path).value_or(""), "last words\n");
-        if (removed) EXPECT_TRUE(remove_tree(task->dir()));
+        if (!removed) {
+            EXPECT_EQ(read_file(spec.stdout_path).value_or(""), "last words\n");
+        }
+        if (removed) {
+            EXPECT_TRUE(remove_tree(task->dir()));
+        }
         EXPECT_TRUE(eventually([&] { return !process_alive(shim); }));
         EXPECT_TRUE(task->destroy(false));
     }

@@ -104,7 +104,9 @@ TEST(Archive, RoundTrips) {
 TEST(Archive, DetectsDamageAtAnyOffset) {
     const auto good = saved();
     for (size_t at = 0; at < good.size(); at += 97) {
-        if (at + 8 <= good.size()) EXPECT_NE(refusal(good.substr(0, at)), "") << "cut at " << at;
+        if (at + 8 <= good.size()) {
+            EXPECT_NE(refusal(good.substr(0, at)), "") << "cut at " << at;
+        }
         // Some bytes of the gzip header and trailer do not affect the contents.
         if (at < 10 || at + 8 > good.size()) continue;
         auto bad = good;

@@ -205,9 +205,13 @@ TEST_F(ThreadedTermTest, KeepsARootKeyCreatedDuringALeaderChange) {
         term->keys.rotate({}, [&](Result<std::string> id) { answer.set_value(std::move(id)); });
         const auto id = testing::await(answer.get_future());
         loses.join();
-        if (id) EXPECT_TRUE(core_->keyring->has(*id));
+        if (id) {
+            EXPECT_TRUE(core_->keyring->has(*id));
+        }
         const auto active = core_->store.snapshot()->active_root_key();
-        if (active) EXPECT_TRUE(core_->keyring->has(active->key_id())) << "the log names a key that is gone";
+        if (active) {
+            EXPECT_TRUE(core_->keyring->has(active->key_id())) << "the log names a key that is gone";
+        }
     }
 }
 

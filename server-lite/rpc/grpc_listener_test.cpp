@@ -55,7 +55,9 @@ struct Rpc : ::testing::Test {
         grpc::ClientContext context;
         std::string bytes;
         auto status = call(method, request.SerializeAsString(), &bytes, context);
-        if (status.ok() && out) EXPECT_TRUE(out->ParseFromString(bytes));
+        if (status.ok() && out) {
+            EXPECT_TRUE(out->ParseFromString(bytes));
+        }
         return status;
     }
 
@@ -179,7 +181,9 @@ TEST(GrpcListener, ListensOnTheFamiliesThatWereAskedFor) {
         return std::pair(answers(AF_INET, "127.0.0.1", port), answers(AF_INET6, "::1", port));
     };
     EXPECT_EQ(reached("0.0.0.0"), std::pair(true, false));
-    if (path_exists("/proc/net/if_inet6")) EXPECT_EQ(reached("::"), std::pair(true, true));
+    if (path_exists("/proc/net/if_inet6")) {
+        EXPECT_EQ(reached("::"), std::pair(true, true));
+    }
 }
 
 }  // namespace

@@ -143,8 +143,9 @@ TEST(Policy, IsStatedByEveryMethod) {
         EXPECT_NE(stated.in(), NAMESPACE_UNSAID) << method->full_name();
         EXPECT_TRUE(std::regex_match(stated.right(), right)) << method->full_name() << ": " << stated.right();
         const bool reads = method->input_type()->FindFieldByName("query") != nullptr;
-        if (stated.answers() == STALE_TOO)
+        if (stated.answers() == STALE_TOO) {
             EXPECT_TRUE(reads) << method->full_name() << " cannot be asked for stale answers";
+        }
     }
     EXPECT_GT(methods.size(), 50u);
 }

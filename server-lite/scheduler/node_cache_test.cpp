@@ -42,8 +42,9 @@ TEST(NodeCache, TracksNodeChanges) {
         }
         Changes unused;
         (void)apply_command(state, state.index + 1, std::move(command), unused);
-        if (random() % 2 == 0)
+        if (random() % 2 == 0) {
             ASSERT_EQ(cache_text(state), std::async(std::launch::async, cache_text, state).get());
+        }
     }
     EXPECT_GT(state.nodes.size(), 3u);
 }

@@ -173,10 +173,11 @@ TEST_F(TablesTest, IndexesChangesAndSnapshotsAgree) {
         });
     }
     each_table([&]<class T>(T) {  // the commands must have exercised every table
-        if (T::kId != TableId::Config && T::kId != TableId::Autopilot && T::kId != TableId::AccessBootstrap)
+        if (T::kId != TableId::Config && T::kId != TableId::Autopilot && T::kId != TableId::AccessBootstrap) {
             EXPECT_GT(most_[static_cast<size_t>(T::kId)],
                       T::kId == TableId::ClusterCa || T::kId == TableId::Federation ? 0u : 1u)
                 << static_cast<int>(T::kId);
+        }
     });
 }
 

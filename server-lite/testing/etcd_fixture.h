@@ -68,7 +68,9 @@ class EtcdProcess {
     void signal(int number) const {
         ::kill(pid_, number);
         // kill() returns before all threads have stopped.
-        if (number == SIGSTOP) EXPECT_EQ(::waitpid(pid_, nullptr, WUNTRACED), pid_);
+        if (number == SIGSTOP) {
+            EXPECT_EQ(::waitpid(pid_, nullptr, WUNTRACED), pid_);
+        }
     }
     // Runs etcdctl and returns its output.
     std::string control(std::vector<std::string> arguments) const {

@@ -82,7 +82,9 @@ TEST_P(DockerLimitsTest, OutputMayBeOneLineOfAGigabyteOrNone) {
     EXPECT_EQ(plugin_->wait_task(config.id, 20 * kSecond)->exit_code, 5);
     EXPECT_GT(bytes, 64'000'000u);
     for (const std::string& line : split(read_file(fmt::format("/proc/{}/status", plugin_->pid())).value(), '\n'))
-        if (starts_with(line, "VmHWM:")) EXPECT_LT(std::strtol(line.c_str() + 6, nullptr, 10), 64 << 10) << line;
+        if (starts_with(line, "VmHWM:")) {
+            EXPECT_LT(std::strtol(line.c_str() + 6, nullptr, 10), 64 << 10) << line;
+        }
 }
 
 // A registry that takes a connection and says nothing.
@@ -100,7 +102,9 @@ TEST_P(DockerLimitsTest, APullThatDoesNotGoOnEndsAndSaysWhichLimitItWas) {
         more.insert_or_assign("image", image);
         auto started = plugin_->start_task(task(std::move(more)));
         EXPECT_FALSE(started);
-        if (!started) EXPECT_EQ(started.error().retry(), Retry::Yes);
+        if (!started) {
+            EXPECT_EQ(started.error().retry(), Retry::Yes);
+        }
         return started ? "" : started.error().message();
     };
     EXPECT_NE(refusal({{"image_pull_timeout", "300ms"}}).find("not finished within image_pull_timeout (300ms)"),

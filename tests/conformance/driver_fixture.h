@@ -95,9 +95,13 @@ class DriverTest : public ::testing::TestWithParam<DriverCase> {
             ASSERT_OK(make_dirs(alloc_ + sub, 0755));
             ASSERT_EQ(::chmod((alloc_ + sub).c_str(), 0777), 0);
         }
-        if (GetParam().task.contains("load")) ASSERT_OK(write_test_image(alloc_ + "/web/local/image.tar"));
+        if (GetParam().task.contains("load")) {
+            ASSERT_OK(write_test_image(alloc_ + "/web/local/image.tar"));
+        }
         // As the agent has it: what is mounted for the task is closed to all others.
-        if (GetParam().isolated) ASSERT_EQ(::chmod(alloc_.c_str(), 0700), 0);
+        if (GetParam().isolated) {
+            ASSERT_EQ(::chmod(alloc_.c_str(), 0700), 0);
+        }
         launch();
     }
 
@@ -109,12 +113,15 @@ class DriverTest : public ::testing::TestWithParam<DriverCase> {
             plugin_.reset();
         }
         auto entries = list_dir(state_dir());
-        if (entries)
+        if (entries) {
             for (const std::string& entry : *entries)
                 EXPECT_TRUE(entry[0] == '.') << "left in the state directory: " << entry;
+        }
         const std::string own = state_dir() + "/." + GetParam().name + (GetParam().docker ? "/tasks" : "");
         EXPECT_EQ(list_dir(own).value_or(std::vector<std::string>()), std::vector<std::string>());
-        if (GetParam().docker) EXPECT_EQ(Dockerd::get().containers(), 0u) << "containers are left";
+        if (GetParam().docker) {
+            EXPECT_EQ(Dockerd::get().containers(), 0u) << "containers are left";
+        }
         EXPECT_EQ(read_file("/proc/self/mountinfo").value().find(dir_), std::string::npos);
         for (const std::string parent : {"/run/drover-qemu", "/run/drover-root"})
             for (const std::string& entry : list_dir(parent).value_or(std::vector<std::string>()))

@@ -24,7 +24,9 @@ class ExamplePlugins : public ::testing::Test {
         plugin_.reset();
         if (HasFailure()) fmt::print(stderr, "plugin's log:\n{}", read_file(dir_ + "/stderr").value_or(""));
         auto group = cgroup::Cgroup::open(cgroup_);
-        if (group && group->exists()) EXPECT_TRUE(group->remove(5 * kSecond));
+        if (group && group->exists()) {
+            EXPECT_TRUE(group->remove(5 * kSecond));
+        }
         EXPECT_TRUE(remove_tree(dir_));
     }
     void launch(const std::string& binary, Value::Map config) {

@@ -83,7 +83,9 @@ TEST_P(LimitsTest, TasksGetTheLimitsTheyAskFor) {
     ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &own), 0);
     ASSERT_OK(plugin_->start_task(config));
     ASSERT_OK(plugin_->wait_task(config.id, 20 * kSecond));
-    if (!GetParam().isolated) EXPECT_EQ(out(), std::to_string(own.rlim_cur) + "\n");
+    if (!GetParam().isolated) {
+        EXPECT_EQ(out(), std::to_string(own.rlim_cur) + "\n");
+    }
 }
 
 TEST_P(LimitsTest, RefusesUsersTheOperatorDenies) {

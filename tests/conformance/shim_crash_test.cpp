@@ -67,7 +67,9 @@ TEST_P(ShimCrash, WhileTheTaskRunsIsMendedUnseen) {
         ASSERT_OK(plugin_->start_task(config));
         ASSERT_TRUE(says("up"));
         const pid_t pid = task_pid(config.id);
-        if (name != "told") ASSERT_TRUE(kill_shim(config));
+        if (name != "told") {
+            ASSERT_TRUE(kill_shim(config));
+        }
         EXPECT_TRUE(eventually([&] { return hit(); }));
         std::vector<pid_t> shims;
         ASSERT_TRUE(eventually([&] {  // the one that was hit may take a moment to die, the next one to come

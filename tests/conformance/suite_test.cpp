@@ -323,8 +323,12 @@ TEST_P(FaultyDriver, GetsTheExpectedResult) {
     options.config = *sdk::testing::bundled_config("exec");
     options.config.plugin = sdk::testing::plain_config({{"fault", given.fault}, {"cgroup", extra->path()}});
     const auto report = sdk::testing::run_suite(options);
-    if (given.fault == "unrelated_cgroup") EXPECT_TRUE(extra->exists());
-    if (given.fault == "leaks_used_cgroup") EXPECT_FALSE(extra->exists());
+    if (given.fault == "unrelated_cgroup") {
+        EXPECT_TRUE(extra->exists());
+    }
+    if (given.fault == "leaks_used_cgroup") {
+        EXPECT_FALSE(extra->exists());
+    }
     EXPECT_TRUE(extra->remove(kMinute));
     ASSERT_TRUE(report) << report.error().message();
     ASSERT_EQ(report->results.size(), 1u);
@@ -332,8 +336,9 @@ TEST_P(FaultyDriver, GetsTheExpectedResult) {
     EXPECT_EQ(result.outcome, given.outcome) << result.detail;
     EXPECT_NE(result.detail.find(given.says), std::string::npos) << result.detail;
     EXPECT_EQ(result.plugin_died, given.fault == "aborts");
-    if (result.plugin_died)
+    if (result.plugin_died) {
         EXPECT_NE(result.plugin_stderr.find("first line\nsecond line\n"), std::string::npos);
+    }
     EXPECT_TRUE(sdk::testing::descendants(::getpid()).empty());
 }
 

@@ -87,7 +87,9 @@ TEST(ServerNodes, EndsEachDrainOfANodeAndItsSystemJobsLast) {
         EXPECT_TRUE(eventually([&] {
             return !ask<NodeGetResponse>(server->port(), "Node.Get", get).node().has_drain_strategy();
         }));
-        if (ignores) EXPECT_EQ(allocs_of(*server, "everywhere").at(0).desired_status(), "run");
+        if (ignores) {
+            EXPECT_EQ(allocs_of(*server, "everywhere").at(0).desired_status(), "run");
+        }
     }
     EXPECT_TRUE(eventually([&] { return allocs_of(*server, "everywhere").at(0).desired_status() == "stop"; }));
 }

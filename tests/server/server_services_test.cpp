@@ -87,7 +87,9 @@ TEST_F(ServicesTest, AreListedWithTheirAllocationsDetails) {
         EXPECT_EQ(s.datacenter(), "dc1");
         EXPECT_EQ(s.node_id(), client_.node.id());
         EXPECT_EQ(s.status(), s.id() == first.id() ? "critical" : "passing");
-        if (s.id() == first.id()) EXPECT_EQ(s.checks(0).output().size(), 4096u);
+        if (s.id() == first.id()) {
+            EXPECT_EQ(s.checks(0).output().size(), 4096u);
+        }
     }
     const auto listed =
         ask<cluster::ServiceListResponse>(server_->port(), "Service.List", cluster::ListRequest());

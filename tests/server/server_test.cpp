@@ -116,8 +116,12 @@ TEST(Server, MeasuresItselfAndANode) {
         const auto answer = ask<MetricsResponse>(server->port(), "Cluster.Metrics", request);
         for (const auto& gauge : answer.gauges()) {
             all[gauge.name()] = gauge.value();
-            if (gauge.name().starts_with("client.")) EXPECT_EQ(gauge.labels().at("node_id"), client.node.id());
-            if (gauge.name().starts_with("nomad.job_summary.")) EXPECT_EQ(gauge.labels().at("job"), "hello");
+            if (gauge.name().starts_with("client.")) {
+                EXPECT_EQ(gauge.labels().at("node_id"), client.node.id());
+            }
+            if (gauge.name().starts_with("nomad.job_summary.")) {
+                EXPECT_EQ(gauge.labels().at("job"), "hello");
+            }
         }
         return all;
     };

@@ -89,13 +89,16 @@ void run_file(const std::string& path, const GoldenFunction& function, size_t& c
         ++cases;
         std::string output = with_newline(function(part.golden));
         content += written(part.golden, output);
-        if (!rewrite)
+        if (!rewrite) {
             EXPECT_EQ(part.golden.expected, output)
                 << part.golden.place << ": " << part.golden.command << "\n"
                 << part.golden.input;
+        }
     }
     while (content.size() > 1 && ends_with(content, "\n\n")) content.pop_back();
-    if (rewrite) ASSERT_TRUE(write_file(path, content, 0644));
+    if (rewrite) {
+        ASSERT_TRUE(write_file(path, content, 0644));
+    }
 }
 
 }  // namespace

@@ -387,8 +387,9 @@ TYPED_TEST(LocalDiskConformance, ReportsAReadOnlyDiskAndOpensOnceItIsWritable) {
     RecordingFsm machine;
     const auto refused = TypeParam::open(path, 8192, machine);
     EXPECT_FALSE(refused);
-    if (!refused)
+    if (!refused) {
         EXPECT_NE(refused.error().message().find(path), std::string::npos) << refused.error().message();
+    }
     ::umount2(path.c_str(), MNT_DETACH);
     ASSERT_NO_FATAL_FAILURE(this->open());
     EXPECT_EQ(this->commands(), std::vector<std::string>{"a"});

@@ -69,8 +69,9 @@ TEST(GossipSimulation, PacketLossAndASlowPeerCauseNoFalseFailures) {
         // Healthy servers never declare each other failed.
         for (size_t viewer = 0; viewer < world.servers.size(); ++viewer)
             for (const Event& event : world.servers[viewer].events)
-                if (event.change == Change::Failed && viewer != 3)
+                if (event.change == Change::Failed && viewer != 3) {
                     EXPECT_EQ(event.member.name(), world.servers[3].self.name()) << "seed " << seed;
+                }
         world.servers[3].lag_ns = 0;
         world.loss = 0;
         EXPECT_GE(world.run_until([&] { return world.agree(); }, 2 * kMinute), 0) << "seed " << seed;
