@@ -51,6 +51,18 @@ void apply_flags(const Invocation& in, model::ACLToken& token) {
     for (const auto& name : role_names) token.add_roles()->set_name(name);
 }
 
+// A token may name a policy that is created later, so the servers accept a mistyped name.
+void warn_of_unknown_policies(const Invocation& in, api::Client& client) {
+    for (const auto& name : in.list("policy")) {
+        const auto policy = client.get("/v1/acl/policy/" + api::escape_segment(name));
+        if (policy || policy.error().code() != Code::NotFound) continue;
+        in.io.warn_line(
+            fmt::format("Warning: the policy {} does not exist, so it grants nothing yet. To see "
+                        "the policies, run: drover acl policy list",
+                        quoted(name)));
+    }
+}
+
 }  // namespace
 
 std::string acl_time_text(int64_t unix_ns) {
@@ -196,6 +208,7 @@ int acl_token_create(Invocation& in) {
     }
     const auto stored = decoded<model::ACLToken>(client->put("/v1/acl/token", model::json::encode(token)));
     if (!stored) return fail(in, "Error creating token: {}", stored.error().message());
+    warn_of_unknown_policies(in, *client);
     return show_token(in, *stored);
 }
 
@@ -208,6 +221,7 @@ int acl_token_update(Invocation& in) {
     apply_flags(in, *token);
     const auto stored = decoded<model::ACLToken>(client->put(path, model::json::encode(*token)));
     if (!stored) return fail(in, "Error updating token: {}", stored.error().message());
+    warn_of_unknown_policies(in, *client);
     return show_token(in, *stored);
 }
 

@@ -323,6 +323,12 @@ void warn_group(const Job& job, const TaskGroup& group, std::vector<std::string>
                 add("Task \"{}\": identity \"{}\" has no audience (aud), so its token is valid for any "
                     "service",
                     task.name(), identity.name());
+        for (const auto& artifact : task.artifacts())
+            if (artifact.getter_source().starts_with("hg::"))
+                add("Task \"{}\": Mercurial artifacts (hg::) are not supported, so the task will fail: use "
+                    "Git "
+                    "or an archive",
+                    task.name());
         if (task.log_config().has_enabled())
             add("Task \"{}\": logs.enabled has no effect, use logs.disabled", task.name());
     }

@@ -26,6 +26,13 @@ class Acls(Scenario):
         self.cli("acl", "token", "delete", created["Accessor ID"])
         self.assertEqual(self.agent.status("GET", "/v1/jobs?namespace=team", token=token), 403)
 
+    def test_token_with_an_unknown_policy_is_stored_with_a_warning(self) -> None:
+        warning = differs(nomad="", drover='Warning: the policy "wirters" does not exist')
+        self.cli("acl", "policy", "apply", "writers", "-", stdin='namespace "default" { policy = "write" }')
+        accessor = fields(self.cli("acl", "token", "create", "-policy=wirters", error=warning))["Accessor ID"]
+        self.cli("acl", "token", "update", "-policy=writers", "-policy=wirters", accessor, error=warning)
+        self.assertEqual(self.agent.cli("acl", "token", "update", "-policy=writers", accessor).stderr, "")
+
     def test_quotas_need_no_license(self) -> None:
         # Nomad has quotas only in its Enterprise edition.
         self.assertEqual(self.agent.status("GET", "/v1/quotas"), differs(nomad=501, drover=200))

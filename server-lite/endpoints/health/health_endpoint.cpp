@@ -61,8 +61,9 @@ class HealthService {
         const auto may_read = [&, read_job = acl::RequiredCapability::parse("read-job").value()](auto ns) {
             return scope.caller().rights.may(read_job, ns);
         };
-        const auto of_nodes =
+        auto of_nodes =
             nodes ? find_node_problems(*state, leader->heartbeats.reports(), now, may_read) : ProblemVector();
+        if (nodes) add_silent_nodes(*state, leader->heartbeats, of_nodes);
         auto of_region = find_region_problems(*state, replica_.region);
         // Only a management token can set a level. Without ACLs, anyone could change it back.
         if (endpoints_.resolver().enabled() && scope.caller().rights.management())
@@ -74,7 +75,7 @@ class HealthService {
 
         std::vector<const cluster::Problem*> visible;
         for (const auto* found :
-             {&std::as_const(of_region), &std::as_const(of_servers), &of_nodes, of_jobs.get()})
+             {&std::as_const(of_region), &std::as_const(of_servers), &std::as_const(of_nodes), of_jobs.get()})
             for (const auto& problem : *found)
                 if (problem.job_id().empty() || scope.includes(problem.namespace_()))
                     visible.push_back(&problem);

@@ -260,6 +260,17 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
     return out;
 }
 
+void add_silent_nodes(const State& state, const Heartbeats& heartbeats, ProblemVector& out) {
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        if (is_cut_off(node.get()) || node->restore().awaited()) return;  // those have their own problems
+        if (!heartbeats.contact(node->id()).overdue) return;
+        ProblemSubject(out, *node)
+            .add("node-silent", kSeverityWarning,
+                 "The node sends no heartbeats, and will be marked down unless it returns. To check its "
+                 "agent and network, run on it: drover doctor");
+    });
+}
+
 ProblemVector find_region_problems(const State& state, const std::string& region) {
     ProblemVector out;
     if (state.on_hold())

@@ -14,6 +14,8 @@ ProblemVector find_job_problems(const State& state, int64_t now);
 // `may_read` tells whether the caller may see the jobs of a namespace.
 ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now,
                                  const std::function<bool(std::string_view)>& may_read);
+// Adds the nodes that have missed their heartbeats, but that the leader has not marked down yet.
+void add_silent_nodes(const State& state, const Heartbeats& heartbeats, ProblemVector& out);
 // Returns the problems that concern every user of the region.
 ProblemVector find_region_problems(const State& state, const std::string& region);
 // `reports` is keyed by server ID.

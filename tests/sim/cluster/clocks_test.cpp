@@ -3,6 +3,7 @@
 #include <deque>
 
 #include "base/log.h"
+#include "proto/cluster/health.pb.h"
 #include "server-lite/runtime/skewed_runtime.h"
 #include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"
@@ -137,6 +138,28 @@ TEST_F(ServerFaults, NodesThatAllFallSilentGetMoreTimeOnce) {
     EXPECT_EQ(nodes_down_after(10 * kMinute), 0);
     partition_nodes(true);
     EXPECT_EQ(nodes_down_after(6 * kMinute), 2);
+}
+
+TEST_F(ServerFaults, SilentNodesAreReportedWhileTheyHaveMoreTime) {
+    const auto problems_after = [&](int64_t time, std::string_view kind) {
+        world_.run_for(time);
+        const auto response =
+            servers_->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems", cluster::ListRequest());
+        return std::ranges::count(response.value().list().problems(), kind, &cluster::Problem::kind);
+    };
+    start(1);
+    EXPECT_EQ(problems_after(0, "node-silent"), 0);
+    partition_nodes(true);
+    EXPECT_EQ(problems_after(kMinute, "node-silent"), 2);
+    partition_nodes(false);
+    EXPECT_EQ(problems_after(kMinute, "node-silent"), 0);
+
+    machines_[0].power_off();
+    restart_only_server();
+    EXPECT_EQ(problems_after(10 * kSecond, "node-silent"), 0);
+    EXPECT_EQ(problems_after(kMinute, "node-silent"), 1);
+    EXPECT_EQ(problems_after(5 * kMinute, "node-down"), 1);
+    EXPECT_EQ(problems_after(0, "node-silent"), 0);
 }
 
 TEST_F(ServerFaults, ADeadNodeGoesDownPromptlyEvenIfItIsTheLast) {

@@ -21,6 +21,7 @@ const KINDS = {
   'deployment-paused': 'Deployment paused',
   'promotion-required': 'Awaiting promotion',
   'node-down': 'Node down',
+  'node-silent': 'Node silent',
   'node-missing': 'Node missing',
   'drain-paused': 'Drain paused',
   'disk-kept': 'Disk kept',
