@@ -166,13 +166,13 @@ std::string error_for_terminal(std::string_view text, std::string_view profile_a
         RE2::PartialMatch(out, "cannot (connect to|resolve) "))
         return advise(kProfileAdvice);
     // Commands also connect to Vault, Consul and download sites, but those errors do not name an API request.
-    const bool to_agent = unreachable && RE2::PartialMatch(text, R"(/v1/[^"]*": )");
+    const bool to_agent = unreachable && RE2::PartialMatch(std::string(text), R"(/v1/[^"]*": )");
     const auto origin = responded  ? ErrorOrigin::Agent
                         : to_agent ? ErrorOrigin::Connection
                                    : ErrorOrigin::Local;
     for (const auto& step : kNextSteps)
         if ((step.origin == origin || step.origin == ErrorOrigin::Any) &&
-            RE2::PartialMatch(trim(out), step.pattern))
+            RE2::PartialMatch(std::string(trim(out)), step.pattern))
             return advise(step.advice);
     return out;
 }
