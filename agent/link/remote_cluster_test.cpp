@@ -175,8 +175,8 @@ TEST(RemoteCluster, SaysWhichServersCannotBeReached) {
     const auto answer = get(*cluster, "web");
     ASSERT_FALSE(answer);
     EXPECT_EQ(answer.error().code(), Code::Unavailable);
-    EXPECT_TRUE(answer.error().message().starts_with("no server reachable (tried 127.0.0.1:1, 127.0.0.1:2)"))
-        << answer.error().message();
+    EXPECT_EQ(answer.error().message(),
+              "no server reachable (tried 127.0.0.1:1, 127.0.0.1:2): cannot connect: Connection refused");
 }
 
 TEST(RemoteCluster, ReconnectsToAServerThatCameBack) {

@@ -200,8 +200,12 @@ Result<Profile> profile_for_other_server(const std::string& origin, const std::s
     server.options.proxy = http::ProxyOptions::from_environment();
     server.options.tls.ca_file = profile->ca_file;
     server.options.tls.server_name = profile->tls_server_name;
-    DROVER_CHECK(server.call("/v1/cluster/ca?stale")
-                     .context("cannot verify that this is a server of the profile's cluster"));
+    if (const auto verified = server.call("/v1/cluster/ca?stale"); !verified)
+        return make_error(
+            verified.error().code(),
+            "cannot verify that {} is a server of the profile's cluster: {}\nCheck that this "
+            "machine is a server, not a client, and that this is its HTTPS port (4646 by default).",
+            origin, verified.error().message());
     DROVER_CHECK(check_acl_token(server, token));
     if (!token.empty()) profile->token = token;
     return std::move(*profile);
@@ -214,7 +218,7 @@ Status run_cluster_connect(Invocation& in) {
                                        ? profile_for_other_server(origin, token)
                                        : profile_for_cluster(origin, to_lower(in.args[1]), token));
     DROVER_CHECK(save_profile(profile));
-    in.io.line(fmt::format("The CLI now uses {}. Delete {} to undo this.", origin, profile_path()));
+    in.io.line(fmt::format("The CLI now uses {}. Its profile is {}.", origin, profile_path()));
     warn_of_overriding_variables(in);
     return {};
 }

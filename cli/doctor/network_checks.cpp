@@ -296,7 +296,9 @@ void check_servers(const Host& host, AgentState agent, const std::shared_ptr<por
     const auto& addresses = plan.addresses;
     if (addresses.empty() && plan.discovers())
         return report.note("servers", "not contacted, since the agent discovers them when it runs");
-    if (addresses.empty() && server) return report.note("servers", "no other server is configured");
+    if (addresses.empty() && server)
+        return report.note("servers",
+                           "the configuration names no other server, as is normal on the first one");
     if (addresses.empty())
         return report.problem(Severity::Error, "servers", "no server is configured", "Set client.servers.");
     std::map<std::string, std::shared_future<ServerResult>> results;

@@ -37,7 +37,11 @@ constexpr NextStep kNextSteps[] = {
      "Try again in a few seconds. If this persists, check with `drover server members` that a majority of "
      "the servers is alive."},
     {ErrorOrigin::Any, "cannot reach the agent of node ",
-     "To see whether the node is down, run `drover node status`."},
+     "To see whether the node is down, run `drover health`."},
+    {ErrorOrigin::Agent, "no server reachable \\(",
+     "To check this machine's connection to the servers, run `drover doctor`."},
+    {ErrorOrigin::Agent, "cannot find policy ", "To list the policies, run `drover acl policy list`."},
+    {ErrorOrigin::Agent, "cannot find role ", "To list the roles, run `drover acl role list`."},
     {ErrorOrigin::Agent, "HTTP request to an HTTPS server",
      "Use an https:// address in DROVER_ADDR or -address."},
     {ErrorOrigin::Connection, "does not speak TLS", "Use an http:// address in DROVER_ADDR or -address."},
@@ -67,7 +71,7 @@ constexpr NextStep kNextSteps[] = {
 
 constexpr std::string_view kProfileAdvice =
     "Check that the agent is running. To switch your CLI profile to another server of this cluster, run "
-    "`drover cluster connect ADDRESS`.";
+    "`drover cluster connect ADDRESS` with that server's host name or IP address.";
 
 constexpr std::string_view kStatusWrapper = "Unexpected response code: ";
 

@@ -56,6 +56,9 @@ TEST(ErrorText, CommonErrorsNameTheNextStep) {
         {request + "tls: a: the certificate was signed by an unknown authority (b)", "\nSet DROVER_CACERT"},
         {request + "tls: a: the certificate is for b", "DROVER_TLS_SERVER_NAME"},
         {request + "tls: a: certificate required", "\nSet DROVER_CLIENT_CERT"},
+        {"Unexpected response code: 500 (no server reachable (tried a:1): b)", "run `drover doctor`"},
+        {"Unexpected response code: 400 (cannot find policy a)", "policy a\nTo list the policies"},
+        {"Unexpected response code: 400 (cannot find role a)", "role a\nTo list the roles"},
         {"No job(s) with prefix or ID \"a\" found", "found\nTo list the jobs"},
     };
     for (const auto& [wrapped, part] : cases) testing::shows(error_for_terminal(wrapped), part);

@@ -88,7 +88,15 @@ Status apply_profile(api::ClientOptions& options) {
     if (!options.address.empty() && !is_same_origin(options.address, profile.address)) return {};
     options.address = profile.address;
     if (options.token.empty()) options.token = profile.token;
-    if (options.tls.ca_file.empty() && options.tls.ca_dir.empty()) options.tls.ca_file = profile.ca_file;
+    if (options.tls.ca_file.empty() && options.tls.ca_dir.empty()) {
+        if (!profile.ca_file.empty() && ::access(profile.ca_file.c_str(), F_OK) != 0 && errno == ENOENT)
+            return make_error(
+                Code::FailedPrecondition,
+                "the CLI profile {} names the CA certificate {}, which does not exist; delete the "
+                "profile, or run `drover cluster connect ADDRESS FINGERPRINT`",
+                profile_path(), profile.ca_file);
+        options.tls.ca_file = profile.ca_file;
+    }
     if (options.tls.server_name.empty()) options.tls.server_name = profile.tls_server_name;
     return {};
 }

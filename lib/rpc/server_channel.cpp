@@ -7,6 +7,7 @@
 #include <grpcpp/support/byte_buffer.h>
 
 #include "base/clock.h"
+#include "base/strings.h"
 #include "model/readable.h"
 #include "rpc/cluster_tls.h"
 #include "rpc/grpc_channel.h"
@@ -52,6 +53,16 @@ Result<std::unique_ptr<google::protobuf::Message>> from_buffer(const grpc::ByteB
         return make_error(Code::Internal, "the server's response is not a valid {} ({} bytes)",
                           type.full_name(), bytes.size());
     return message;
+}
+
+// Reduces gRPC's description of a failed connection to its cause. The callers name the address.
+std::string plain_message(const grpc::Status& status) {
+    const auto text = status.error_message();
+    if (!text.starts_with("failed to connect to all addresses")) return text;
+    const size_t after_address = text.find(": ", text.find(" ipv"));
+    if (after_address == std::string::npos) return text;
+    const auto cause = replace_all(text.substr(after_address + 2), "Failed to connect to remote host: ", "");
+    return "cannot connect: " + replace_all(cause, "tcp handshaker shutdown", "timed out");
 }
 
 // State of one RPC, kept alive until its callback has run.
@@ -118,7 +129,7 @@ void ServerChannel::call(const google::protobuf::MethodDescriptor& method,
             if (status.ok()) return call->done(from_buffer(call->response, *method.output_type()));
             // Report Unavailable, so that the caller tries another server.
             if (auto why = ClusterTls::refusal(status)) return call->done(Error(Code::Unavailable, *why));
-            call->done(Error(static_cast<Code>(status.error_code()), status.error_message()));
+            call->done(Error(static_cast<Code>(status.error_code()), plain_message(status)));
         });
 }
 

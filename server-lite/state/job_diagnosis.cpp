@@ -9,6 +9,7 @@
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/state/runs.h"
+#include "server-lite/state/stop_reasons.h"
 
 namespace drover::server {
 namespace {
@@ -152,7 +153,8 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
         return record.brief.client_terminal &&
                (!record.brief.over ||
                 (record.brief.server_terminal && record.alloc->next_allocation().empty() &&
-                 record.alloc->desired_status() == model::kAllocDesiredEvict));
+                 (record.alloc->desired_status() == model::kAllocDesiredEvict ||
+                  record.alloc->desired_description() == why::kLost)));
     });
     if (!found.description.empty()) return found;
     return {Diagnosis::Cause::Allocation,
@@ -180,6 +182,9 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
         found.description = fmt::format("Allocation {:.8} reached its time limit", alloc.id());
     else if (alloc.desired_status() == model::kAllocDesiredEvict)
         found.description = fmt::format("Allocation {:.8} was preempted", alloc.id());
+    else if (alloc.desired_description() == why::kLost)
+        found.description = fmt::format("Allocation {:.8} was lost, because node {:?} went down", alloc.id(),
+                                        alloc.node_name());
     else if (!alloc.client_description().empty())
         found.description += ": " + alloc.client_description();
     for (const auto& [name, task] : alloc.task_states()) {

@@ -353,10 +353,12 @@ TEST_F(RunsTest, LostIndexIsNotRequeuedWhenItsNodeReturns) {
     advance(5 * kMinute);  // the node sends no heartbeats
     EXPECT_EQ(statuses(), "interrupted: interrupted/1");
     EXPECT_EQ(read().description(), "node \"n1\" went down");
+    EXPECT_THAT(health().description(), ::testing::EndsWith("was lost, because node \"n1\" went down"));
     ASSERT_TRUE(client_.register_node());
     end(0, 0);
     run(*server_, job);
     EXPECT_EQ(statuses(), "interrupted: interrupted/1");
+    EXPECT_THAT(health().description(), ::testing::EndsWith("was lost, because node \"n1\" went down"));
 }
 
 TEST_F(RunsTest, PreemptedGangIsNotComplete) {

@@ -26,6 +26,7 @@ namespace {
 constexpr int kProblemsPerKindMax = 100;
 constexpr const char* kSeverityCritical = "critical";
 constexpr const char* kSeverityWarning = "warning";
+constexpr std::string_view kCheckNodeAdvice = "To check its agent and network, run on it: drover doctor";
 
 // Adds problems of one job, node or server to a list.
 class ProblemSubject {
@@ -238,7 +239,8 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
             // An ineligible node was probably shut down on purpose.
             const bool eligible = node->scheduling_eligibility() == model::kNodeEligible;
             subject.add("node-down", eligible ? kSeverityCritical : kSeverityWarning,
-                        fmt::format("The node sends no heartbeats and is marked {}", node->status()),
+                        fmt::format("The node sends no heartbeats and is marked {}. {}", node->status(),
+                                    kCheckNodeAdvice),
                         node->status_updated_at() * kSecond);
             return;
         }
@@ -266,8 +268,9 @@ void add_silent_nodes(const State& state, const Heartbeats& heartbeats, ProblemV
         if (!heartbeats.contact(node->id()).overdue) return;
         ProblemSubject(out, *node)
             .add("node-silent", kSeverityWarning,
-                 "The node sends no heartbeats, and will be marked down unless it returns. To check its "
-                 "agent and network, run on it: drover doctor");
+                 fmt::format("The node sends no heartbeats. It is marked down after failover_heartbeat_ttl "
+                             "(5 minutes by default). {}",
+                             kCheckNodeAdvice));
     });
 }
 
