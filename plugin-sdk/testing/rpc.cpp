@@ -3,6 +3,7 @@
 
 #include <google/protobuf/message.h>
 #include <google/protobuf/unknown_field_set.h>
+#include <grpcpp/channel.h>
 #include <grpcpp/generic/generic_stub.h>
 
 #include <condition_variable>
