@@ -98,7 +98,7 @@ Result<RegistryTables> read_registries_file(const std::string& path) {
     if (!parsed)
         return make_error(Code::InvalidArgument, "line {}: {}", parsed.error().source().begin.line,
                           parsed.error().description());
-    const TomlView root(parsed.table());
+    const TomlView root(&parsed.table());
     RegistryTables tables;
     DROVER_TRY(const auto registries, toml_list(root["registry"], toml::node_type::table));
     for (const TomlView table : registries) DROVER_CHECK(read_registry_table(table, tables));
