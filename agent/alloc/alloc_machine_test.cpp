@@ -164,7 +164,7 @@ TEST(AllocMachine, ASetupErrorFailsTheTasksWithItsReason) {
 }
 
 TEST(AllocMachine, AJobWithoutItsGroupFails) {
-    Harness h({});
+    Harness h(std::vector<std::string>{});
     h.spec.error = "job has no task group \"app\"";
     h.update();
     h.step(Begin{});

@@ -79,7 +79,7 @@ class Watch {
 };
 
 TEST(TemplateWatcher, AllTemplatesShareTheLimits) {
-    Watch many({{}, {}});
+    Watch many(std::vector<TemplateRules>(2));
     many(watch_event::Begin{});
     watch_event::Rendered full;
     for (size_t i = 0; i < kTemplateDependenciesMax; ++i)
@@ -87,7 +87,7 @@ TEST(TemplateWatcher, AllTemplatesShareTheLimits) {
     EXPECT_TRUE(many(full).starts_with("follow 0"));
     EXPECT_TRUE(many.change(1).starts_with("fail the task's templates exceed the limit of 2048"));
 
-    Watch large({{}, {}});
+    Watch large(std::vector<TemplateRules>(2));
     large.start(2);
     large(watch_event::Rendered{.dependencies = {kVariable}});
     EXPECT_EQ(large(watch_event::Fetched{kKey, kTemplateDataBytesMax}), "render 1");
@@ -96,7 +96,7 @@ TEST(TemplateWatcher, AllTemplatesShareTheLimits) {
 }
 
 TEST(TemplateWatcher, AChangeWaitsForDiskSpace) {
-    Watch watch({{}, {}});
+    Watch watch(std::vector<TemplateRules>(2));
     watch.start(2);
     const watch_event::Rendered full{.dependencies = {kKey}, .error = "full", .disk_full = true};
     EXPECT_EQ(watch(full), "Keeping the existing file until there is space: full");
@@ -107,7 +107,7 @@ TEST(TemplateWatcher, AChangeWaitsForDiskSpace) {
 }
 
 TEST(TemplateWatcher, ATaskStartsWhenAllItsFilesAreWritten) {
-    Watch watch({{}, {}});
+    Watch watch(std::vector<TemplateRules>(2));
     EXPECT_EQ(watch(watch_event::Begin{}), "render 0, render 1");
     EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .changed = true}), "");
     EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .dependencies = {kKey}, .missing = {"kv.block(key)"}}),
@@ -123,7 +123,7 @@ TEST(TemplateWatcher, ATaskStartsWhenAllItsFilesAreWritten) {
 }
 
 TEST(TemplateWatcher, ASharedDependencyRendersBothTemplates) {
-    Watch watch({{}, {}});
+    Watch watch(std::vector<TemplateRules>(2));
     watch(watch_event::Begin{});
     EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .dependencies = {kKey}, .missing = {"x"}}),
               "follow key");
@@ -132,7 +132,7 @@ TEST(TemplateWatcher, ASharedDependencyRendersBothTemplates) {
 }
 
 TEST(TemplateWatcher, ReportsMissingDataAfterADelayAndOnChange) {
-    Watch watch({{}});
+    Watch watch(std::vector<TemplateRules>(1));
     watch(watch_event::Begin{});
     watch(watch_event::Rendered{
         .which = 0, .dependencies = {kKey, kVariable}, .missing = {"d", "c", "b", "a", "e"}});
@@ -222,7 +222,7 @@ TEST(TemplateWatcher, ARunningTaskOutlivesItsSource) {
 
 TEST(TemplateWatcher, ARecoveredTaskRestartsOnlyIfTheFileChanged) {
     for (const bool changed : {false, true}) {
-        Watch watch({{}});
+        Watch watch(std::vector<TemplateRules>(1));
         watch(watch_event::Running{});
         EXPECT_EQ(watch(watch_event::Begin{}), "render 0");
         EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .dependencies = {kKey}, .changed = changed}),
@@ -252,7 +252,7 @@ TEST(TemplateWatcher, TheRestartForANewVaultTokenWaitsForItsSecrets) {
     const Dependency secret{.kind = Dependency::Kind::VaultSecret, .name = "db"};
     const watch_event::Rendered written{.which = 0, .dependencies = {secret}, .changed = true};
     const watch_event::Rendered missing{.which = 0, .dependencies = {secret}, .missing = {"db"}};
-    Watch watch({{.wait_min_ns = kMinute}});
+    Watch watch({TemplateRules{.wait_min_ns = kMinute}});
     watch(watch_event::Begin{});
     watch(written);
     watch(watch_event::Running{});
@@ -267,7 +267,7 @@ TEST(TemplateWatcher, TheRestartForANewVaultTokenWaitsForItsSecrets) {
 }
 
 TEST(TemplateWatcher, AChangeWhileTheTaskStartsIsNotLost) {
-    Watch watch({{}});
+    Watch watch(std::vector<TemplateRules>(1));
     watch(watch_event::Begin{});
     watch.change(0);
     watch(watch_event::Fetched{kKey});
@@ -277,7 +277,7 @@ TEST(TemplateWatcher, AChangeWhileTheTaskStartsIsNotLost) {
 }
 
 TEST(TemplateWatcher, ARenderErrorFailsTheTask) {
-    Watch watch({{}});
+    Watch watch(std::vector<TemplateRules>(1));
     watch(watch_event::Begin{});
     EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .error = "no template"}), "fail no template");
     EXPECT_EQ(watch(watch_event::Begin{}), "");

@@ -2,6 +2,7 @@
 #include "api/routes/multiregion.h"
 
 #include "base/strings.h"
+#include "proto/cluster/regions.pb.h"
 
 namespace drover::api {
 namespace {
