@@ -27,6 +27,7 @@ drover_room(NAME cli PCH FULL
     framework/error_text.cpp
     framework/flags.cpp
     framework/man_pages.cpp
+    framework/namespace_hint.cpp
     framework/node_lookup.cpp
     framework/spec_file.cpp
     framework/support.cpp
@@ -48,6 +49,7 @@ drover_room(NAME cli PCH FULL
     job/queue_command.cpp
     job/run_commands.cpp
     job/run_ref.cpp
+    job/wait_reporter.cpp
     migrate/migrate_hold.cpp
     namespace/namespace_commands.cpp
     namespace/quota_commands.cpp

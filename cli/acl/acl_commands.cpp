@@ -52,8 +52,8 @@ void apply_flags(const Invocation& in, model::ACLToken& token) {
 }
 
 // A token may name a policy that is created later, so the servers accept a mistyped name.
-void warn_of_unknown_policies(const Invocation& in, api::Client& client) {
-    for (const auto& name : in.list("policy")) {
+void warn_of_unknown_policies(const Invocation& in, api::Client& client, const model::ACLToken& token) {
+    for (const auto& name : token.policies()) {
         const auto policy = client.get("/v1/acl/policy/" + api::escape_segment(name));
         if (policy || policy.error().code() != Code::NotFound) continue;
         in.io.warn_line(
@@ -208,7 +208,7 @@ int acl_token_create(Invocation& in) {
     }
     const auto stored = decoded<model::ACLToken>(client->put("/v1/acl/token", model::json::encode(token)));
     if (!stored) return fail(in, "Error creating token: {}", stored.error().message());
-    warn_of_unknown_policies(in, *client);
+    warn_of_unknown_policies(in, *client, *stored);
     return show_token(in, *stored);
 }
 
@@ -221,7 +221,7 @@ int acl_token_update(Invocation& in) {
     apply_flags(in, *token);
     const auto stored = decoded<model::ACLToken>(client->put(path, model::json::encode(*token)));
     if (!stored) return fail(in, "Error updating token: {}", stored.error().message());
-    warn_of_unknown_policies(in, *client);
+    warn_of_unknown_policies(in, *client, *stored);
     return show_token(in, *stored);
 }
 
@@ -236,6 +236,7 @@ int acl_token_info(Invocation& in) {
     const auto token =
         decoded<model::ACLToken>(client->get("/v1/acl/token/" + api::escape_segment(in.args[0])));
     if (!token) return fail(in, "Error fetching token: {}", token.error().message());
+    warn_of_unknown_policies(in, *client, *token);
     return show_token(in, *token);
 }
 
@@ -244,6 +245,7 @@ int acl_token_self(Invocation& in) {
     if (!client) return kExitError;
     const auto token = decoded<model::ACLToken>(client->get("/v1/acl/token/self"));
     if (!token) return fail(in, "Error fetching self token: {}", token.error().message());
+    warn_of_unknown_policies(in, *client, *token);
     return show_token(in, *token);
 }
 

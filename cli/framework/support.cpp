@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "cli/framework/browser.h"
 #include "cli/framework/flags.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/profile.h"
 #include "cli/output/go_template.h"
 #include "proto/model/model.pb.h"
@@ -172,6 +173,7 @@ std::optional<std::string> resolve_alloc(Invocation& in, api::Client& client, co
     if (allocs->size() == 1) return allocs->front().id();
     if (allocs->empty()) {
         fail(in, "No allocation(s) with prefix or id {} found", quoted(text));
+        warn_of_unknown_namespace(in, client);
         return std::nullopt;
     }
     std::vector<Row> rows = {{"ID", "Node ID", "Task Group", "Version", "Desired", "Status"}};
@@ -209,6 +211,7 @@ std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const st
     }
     if (jobs->empty()) {
         fail(in, "No job(s) with prefix or ID {} found", quoted(prefix));
+        warn_of_unknown_namespace(in, client);
         return std::nullopt;
     }
     std::vector<const model::JobListStub*> same;

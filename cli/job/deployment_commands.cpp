@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `deployment` commands and `job promote`.
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "cli/output/show.h"
@@ -67,6 +68,7 @@ int deployment_list(Invocation& in) {
     if (wants_data(in)) return print_data(in, reply->body);
     auto deployments = read_list<model::Deployment>(reply->body);
     if (!deployments) return fail(in, "Error retrieving deployments: {}", deployments.error().message());
+    if (deployments->empty()) warn_of_unknown_namespace(in, *client);
     in.io.line(deployments_table(*deployments, id_length(in)));
     return kExitOk;
 }

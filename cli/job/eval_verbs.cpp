@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // eval list, status, delete.
 #include "base/clock.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "cli/output/show.h"
@@ -95,6 +96,7 @@ int eval_list(Invocation& in) {
     if (wants_data(in)) return print_data(in, model::json::encode_list(*evals, {.view = model::json::View::Api}));
     if (evals->empty()) {
         in.io.line("No evals found");
+        warn_of_unknown_namespace(in, *client);
         return kExitOk;
     }
     auto length = id_length(in);

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/first_failure.h"
@@ -80,6 +81,7 @@ int JobStatus::list() {
     }
     if (jobs->empty()) {
         in_.io.line("No running jobs");
+        warn_of_unknown_namespace(in_, client_);
         return kExitOk;
     }
     in_.io.line(jobs_table(*jobs, client_.options().namespace_name == "*"));

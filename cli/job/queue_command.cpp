@@ -2,6 +2,7 @@
 #include "cli/job/queue_command.h"
 
 #include "base/clock.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/verb_flags.h"
 #include "model/status.h"
 #include "proto/cluster/queue.pb.h"
@@ -58,6 +59,7 @@ int show_batch_queue(Invocation& in) {
     cluster::QueueStatus queue;
     if (auto decoded = model::json::decode(reply->body, queue); !decoded)
         return fail(in, "Error querying the queue: {}", decoded.error().message());
+    if (queue.jobs().empty()) warn_of_unknown_namespace(in, *client);
     in.io.line(queue.jobs().empty() ? "No batch jobs are waiting" : queued_jobs_table(queue, in.io.clock()));
     int64_t omitted = -queue.jobs_size();
     for (const auto& share : queue.namespaces()) omitted += share.waiting();

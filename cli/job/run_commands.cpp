@@ -6,11 +6,13 @@
 #include <thread>
 
 #include "cli/framework/follow.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/plain_error.h"
 #include "cli/job/queue_command.h"
 #include "cli/job/run_ref.h"
+#include "cli/job/wait_reporter.h"
 #include "cli/output/run_text.h"
 #include "model/runs.h"
 #include "proto/cluster/runs.pb.h"
@@ -106,6 +108,7 @@ int list_runs(Invocation& in) {
         reply ? read_list<model::Run>(reply->body) : Result<std::vector<model::Run>>(reply.error());
     if (!runs) return fail(in, "Error listing runs: {}", plain_error(runs.error()));
     if (wants_data(in)) return print_data(in, reply->body);
+    if (runs->empty()) warn_of_unknown_namespace(in, *client);
     if (in.on("csv"))
         for (const auto& line : runs_csv(*runs)) in.io.data_line(line);
     else
@@ -122,12 +125,19 @@ int job_wait(Invocation& in) {
     if (!client || !find_named_run(in, *client, ref, true)) return kExitNoResult;
     BlockPrinter printer(in.io, "");
     std::string shown;
+    WaitReporter reporter;
     for (uint64_t index = 0;; std::this_thread::sleep_for(std::chrono::milliseconds(200))) {
-        auto run = get_run(*client, ref.job_id, ref.indexes.empty(), &index);
+        auto run = get_run(*client, ref.job_id, ref.indexes.empty(), &index,
+                           reporter.limit_wait(kMinute) / kMillisecond);
         if (run) run = select_indexes(std::move(*run), ref.indexes);
         if (!run) return fail(in, "Error reading the run: {}", plain_error(run.error())), kExitNoResult;
         if (const auto counts = describe_counts(*run); std::exchange(shown, counts) != counts)
             printer.print(fmt::format("{}: {}", format_time(in.io.clock()), counts));
+        if (!run->counts().contains(std::string(model::kRunWaiting)) ||
+            run->counts().contains(std::string(model::kRunRunning)))
+            reporter.reset();
+        else
+            for (const auto& line : reporter.poll(*client, *run, in.io.clock())) in.io.warn_line(line);
         if (!run->ended()) continue;
         in.io.line(fmt::format("Run {} {}", quoted(ref.indexes.empty() ? ref.job_id : in.args[0]),
                                describe_run(*run)));

@@ -2,6 +2,7 @@
 // The `service` commands.
 #include "base/host_port.h"
 #include "base/strings.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
@@ -89,6 +90,7 @@ int service_list(Invocation& in) {
     if (!listed) return fail(in, "Error listing service registrations: {}", listed.error().message());
     if (wants_data(in))
         return print_data(in, model::json::encode_list(*listed, {.view = model::json::View::Api}));
+    if (listed->empty()) warn_of_unknown_namespace(in, *client);
     in.io.line(listed->empty() ? "No service registrations found" : list_text(in, *listed));
     return kExitOk;
 }

@@ -7,10 +7,8 @@
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
 #include "cli/job/plain_error.h"
-#include "cli/job/queue_command.h"
 #include "model/interruption_text.h"
 #include "model/status.h"
-#include "proto/cluster/queue.pb.h"
 
 namespace drover::cli {
 
@@ -64,8 +62,7 @@ Status RunWatcher::read(int64_t wait_ns) {
 
 Status RunWatcher::update(int64_t wait_ns) {
     std::this_thread::sleep_for(std::chrono::nanoseconds(next_read_at_ - mono_now()));
-    if (next_queue_read_at_ != 0)
-        wait_ns = std::clamp(next_queue_read_at_ - mono_now(), kMillisecond, wait_ns);
+    wait_ns = wait_reporter_.limit_wait(wait_ns);
     for (bool warned = false;; warned = true) {
         auto status = read(wait_ns);
         if (status && warned) print_run_note(io_, "Reconnected");
@@ -82,31 +79,8 @@ void RunWatcher::report_wait() {
         return one.client_status() == model::kAllocClientPending ||
                one.client_status() == model::kAllocClientRunning;
     };
-    if (run_.ended() || std::ranges::any_of(allocations_, is_placed)) {
-        next_queue_read_at_ = 0;
-        queue_backoff_.reset();
-        reported_.clear();
-        return;
-    }
-    if (mono_now() < next_queue_read_at_) return;
-    // Most runs are placed before the first delay ends.
-    if (std::exchange(next_queue_read_at_, mono_now() + queue_backoff_.next()) == 0) return;
-    cluster::QueueStatus queue;
-    if (!client_.get_message("/v1/queue", queue, {{"namespace", run_.namespace_()}, {"job", ref_.job_id}}) ||
-        queue.jobs().empty())
-        return;
-    const auto& job = queue.jobs(0);
-    // The expected start is left out of the comparison, because an estimate moves with the clock.
-    auto state = fmt::format("{} {} {}", job.position(), job.reason(), job.expected_start() == 0);
-    if (std::exchange(reported_, state) == state) return;
-    const auto place = job.position() > 0
-                           ? fmt::format("Position {} of {} in the queue. ", job.position(), queue.length())
-                           : "";
-    print_run_note(io_, place + wait_explanation(job, io_.clock()).front());
-    if (job.reason() == "never-fits")
-        print_run_note(
-            io_,
-            fmt::format("The run waits until that changes. To cancel it: drover job cancel {}", ref_.job_id));
+    if (run_.ended() || std::ranges::any_of(allocations_, is_placed)) return wait_reporter_.reset();
+    for (const auto& line : wait_reporter_.poll(client_, run_, io_.clock())) print_run_note(io_, line);
 }
 
 bool RunWatcher::requeues(const std::string& group) {

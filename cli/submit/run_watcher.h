@@ -6,9 +6,10 @@
 #include <string>
 #include <vector>
 
-#include "base/backoff.h"
+#include "base/clock.h"
 #include "cli/framework/command.h"
 #include "cli/job/run_ref.h"
+#include "cli/job/wait_reporter.h"
 #include "proto/model/allocation.pb.h"
 #include "proto/model/job.pb.h"
 
@@ -60,9 +61,7 @@ class RunWatcher {
     std::vector<model::AllocationListStub> allocations_;
     uint64_t index_ = 0;
     int64_t next_read_at_ = 0;
-    Backoff queue_backoff_{kSecond / 4, 30 * kSecond};
-    int64_t next_queue_read_at_ = 0;  // 0 while the run does not wait
-    std::string reported_;
+    WaitReporter wait_reporter_;
     bool has_several_groups_ = false;
     std::set<std::string> reported_allocs_;
     std::optional<model::Job> job_;  // read at the first interruption

@@ -2,6 +2,7 @@
 // The `var put`, `var get`, `var list`, `var purge` and `var init` commands.
 #include "base/files.h"
 #include "base/strings.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/go_template.h"
 #include "cli/var/var_response.h"
@@ -129,6 +130,7 @@ int var_list(Invocation& in) {
         for (const auto& variable : *variables) in.io.line(variable.path());
     } else if (variables->empty()) {
         in.io.error_line("No variables found");
+        warn_of_unknown_namespace(in, *client);
     } else {
         std::vector<Row> rows = {{"Namespace", "Path", "Last Updated"}};
         for (const auto& variable : *variables)

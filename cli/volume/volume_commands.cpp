@@ -2,6 +2,7 @@
 // The `volume` commands. Their CSI side is in csi_commands.cpp.
 #include "base/strings.h"
 #include "cli/framework/follow.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/show.h"
@@ -245,6 +246,7 @@ int volume_status(Invocation& in) {
         if (wants_data(in)) return print_data(in, reply->body);
         const auto volumes = read_list<HostVolume>(reply->body);
         if (!volumes) return fail(in, "Error querying volumes: {}", volumes.error().message());
+        if (volumes->empty()) warn_of_unknown_namespace(in, *client);
         in.io.line(in.io.bold("Dynamic Host Volumes") + "\n" + volumes_table(*volumes, id_length(in)));
         return in.given("type") ? kExitOk : list_csi_volumes(in, *client, *node);
     }

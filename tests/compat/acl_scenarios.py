@@ -29,9 +29,22 @@ class Acls(Scenario):
     def test_token_with_an_unknown_policy_is_stored_with_a_warning(self) -> None:
         warning = differs(nomad="", drover='Warning: the policy "wirters" does not exist')
         self.cli("acl", "policy", "apply", "writers", "-", stdin='namespace "default" { policy = "write" }')
-        accessor = fields(self.cli("acl", "token", "create", "-policy=wirters", error=warning))["Accessor ID"]
+        created = fields(self.cli("acl", "token", "create", "-policy=wirters", error=warning))
+        accessor, secret = created["Accessor ID"], created["Secret ID"]
+        self.cli("acl", "token", "info", accessor, error=warning)
+        self.cli("acl", "token", "self", token=secret, error=warning)
         self.cli("acl", "token", "update", "-policy=writers", "-policy=wirters", accessor, error=warning)
         self.assertEqual(self.agent.cli("acl", "token", "update", "-policy=writers", accessor).stderr, "")
+        self.assertEqual(self.agent.cli("acl", "token", "self", token=secret).stderr, "")
+
+    def test_empty_list_warns_of_an_unknown_namespace(self) -> None:
+        warning = differs(nomad="", drover='Warning: the namespace "speach" does not exist')
+        self.cli("namespace", "apply", "speech")
+        for command in ("job status", "eval list", "deployment list", "service list", "var list -out=table",
+                        "volume status"):
+            self.cli(*command.split(), "-namespace=speach", error=warning)
+            self.assertNotIn("Warning", self.agent.cli(*command.split(), "-namespace=speech").stderr)
+        self.cli("job", "status", "-namespace=speach", "web", code=1, error=warning)
 
     def test_quotas_need_no_license(self) -> None:
         # Nomad has quotas only in its Enterprise edition.

@@ -121,7 +121,10 @@ class DevAgent(SubmitCase):
         logs.reported("Position 1 of 1 in the queue")
         alloc_logs = self.start("alloc", "logs", "-f", "-job", run.run_id())
         alloc_logs.reported("Waiting for job")
+        waiter = self.start("job", "wait", run.run_id())
+        waiter.reported("Position 1 of 1 in the queue")
         self.cancel(first)
+        self.assertEqual(waiter.result()[0], 0)
         for follower in (run, logs, alloc_logs):
             self.assertEqual(follower.result(), (0, "at last\n"))
 
