@@ -45,6 +45,7 @@ drover_room(NAME cli PCH FULL
     job/job_verbs.cpp
     job/job_versions.cpp
     job/monitor.cpp
+    job/outage.cpp
     job/plain_error.cpp
     job/queue_command.cpp
     job/run_commands.cpp

@@ -28,7 +28,12 @@ constexpr NextStep kNextSteps[] = {
      "new token."},
     {ErrorOrigin::Agent, "Permission denied$",
      "Set DROVER_TOKEN to a valid ACL token that allows this, or run `drover login` if the cluster has "
-     "single sign-on. To check the current token, run `drover acl token self`."},
+     "single sign-on. To check the current token, run `drover acl token self`.\nFor jobs, variables and "
+     "volumes, also check DROVER_NAMESPACE or -namespace. To see your namespaces, run `drover namespace "
+     "list`."},
+    {ErrorOrigin::Any, "nonexistent namespace \"|matched no namespaces$",
+     "To list the namespaces, run `drover namespace list`."},
+    {ErrorOrigin::Local, "^Failed to parse answer: EOF$", "To confirm without a prompt, add -yes."},
     {ErrorOrigin::Agent, "ACL token (not found|expired)$",
      "Check that the token is correct and has not expired or been deleted."},
     {ErrorOrigin::Agent, "ACL support disabled$",
@@ -101,6 +106,8 @@ bool rewrite_connection_error(std::string& text) {
         RE2::GlobalReplace(&text, R"(\bdial (?:tcp|unix) (\S+): (?:connect: )?)", "cannot connect to \\1: ");
     if (!requested && dialed == 0) return false;
     text = replace_all(text, "i/o timeout", "timed out");
+    RE2::GlobalReplace(&text, "(?:read: )?unexpected EOF",
+                       "the connection closed before a complete response");
     return true;
 }
 

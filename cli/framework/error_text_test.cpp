@@ -25,7 +25,7 @@ TEST(ErrorText, WrappersAreRemoved) {
         {"Error: Unexpected response code: 404 ()", "Error: The agent responded with HTTP status 404"},
         {"failed: rpc error: code = Unknown desc = no shell", "failed: no shell"},
         {"Get \"http://a:1/v1/jobs?x=1\": unexpected EOF",
-         "the request to http://a:1 failed: unexpected EOF"},
+         "the request to http://a:1 failed: the connection closed before a complete response"},
         {"Error: Unexpected response code: 400 (1 error occurred:\n\t* Group g: 1 error occurred:\n\t* a)",
          "Error: Group g: a"},
         {"Errors:\n3 errors occurred:\n\t* a\n\t* Group g: 2 errors occurred:\n\t* b\n\t* Task t: 1 error "
@@ -59,6 +59,10 @@ TEST(ErrorText, CommonErrorsNameTheNextStep) {
         {"Unexpected response code: 500 (no server reachable (tried a:1): b)", "run `drover doctor`"},
         {"Unexpected response code: 400 (cannot find policy a)", "policy a\nTo list the policies"},
         {"Unexpected response code: 400 (cannot find role a)", "role a\nTo list the roles"},
+        {"Unexpected response code: 403 (Permission denied)", "also check DROVER_NAMESPACE"},
+        {"Unexpected response code: 500 (nonexistent namespace \"a\")", "\nTo list the namespaces"},
+        {"Namespace \"a\" matched no namespaces", "\nTo list the namespaces"},
+        {"Failed to parse answer: EOF", "add -yes"},
         {"No job(s) with prefix or ID \"a\" found", "found\nTo list the jobs"},
     };
     for (const auto& [wrapped, part] : cases) testing::shows(error_for_terminal(wrapped), part);

@@ -6,7 +6,7 @@
 
 namespace drover::cli {
 
-// Prints a warning if the selected namespace does not exist. Call it when a list is empty.
+// Prints a warning if the selected namespace does not exist. Costs one request.
 void warn_of_unknown_namespace(const Invocation& in, api::Client& client);
 
 }  // namespace drover::cli

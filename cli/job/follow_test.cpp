@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "cli/job/outage.h"
 #include "cli/testing/fake_agent.h"
 #include "model/status.h"
 
@@ -22,6 +23,17 @@ model::TaskEvent event(const std::string& type, const std::string& text, int64_t
     out.set_display_message(text);
     out.set_time(time * kSecond);
     return out;
+}
+
+TEST(Outage, IsReportedAndOutlasted) {
+    std::vector<std::string> notes;
+    const auto report = [&](std::string_view text) { notes.emplace_back(text); };
+    const auto read = [&] { return notes.empty() ? Status(Error(Code::Unavailable, "refused")) : Status(); };
+    EXPECT_TRUE(retry_through_outage(read, report));
+    EXPECT_EQ(join(notes, "\n"),
+              "The connection is lost, but the run continues; retrying (refused)\nReconnected");
+    EXPECT_FALSE(retry_through_outage([] { return Status(Error(Code::NotFound, "gone")); }, report));
+    EXPECT_EQ(notes.size(), 2U);
 }
 
 TEST_F(FollowTest, TheFirstFailureOfADeploymentIsShownOnceWithTheEndOfItsLog) {

@@ -9,6 +9,7 @@
 #include "cli/framework/namespace_hint.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/outage.h"
 #include "cli/job/plain_error.h"
 #include "cli/job/queue_command.h"
 #include "cli/job/run_ref.h"
@@ -66,8 +67,10 @@ std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, Ru
                         match->namespace_()),
                    std::nullopt;
     }
-    if (!run) return fail(in, "Error reading the run: {}", plain_error(run.error())), std::nullopt;
-    return std::move(*run);
+    if (run) return std::move(*run);
+    fail(in, "Error reading the run: {}", plain_error(run.error()));
+    if (unknown()) warn_of_unknown_namespace(in, client);
+    return std::nullopt;
 }
 
 namespace {
@@ -127,9 +130,15 @@ int job_wait(Invocation& in) {
     std::string shown;
     WaitReporter reporter;
     for (uint64_t index = 0;; std::this_thread::sleep_for(std::chrono::milliseconds(200))) {
-        auto run = get_run(*client, ref.job_id, ref.indexes.empty(), &index,
-                           reporter.limit_wait(kMinute) / kMillisecond);
-        if (run) run = select_indexes(std::move(*run), ref.indexes);
+        model::Run whole;
+        const auto read = retry_through_outage(
+            [&]() -> Status {
+                DROVER_TRY(whole, get_run(*client, ref.job_id, ref.indexes.empty(), &index,
+                                          reporter.limit_wait(kMinute) / kMillisecond));
+                return {};
+            },
+            [&](std::string_view text) { in.io.warn_line(text); });
+        const auto run = read ? select_indexes(std::move(whole), ref.indexes) : read.error();
         if (!run) return fail(in, "Error reading the run: {}", plain_error(run.error())), kExitNoResult;
         if (const auto counts = describe_counts(*run); std::exchange(shown, counts) != counts)
             printer.print(fmt::format("{}: {}", format_time(in.io.clock()), counts));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `usage` command.
 #include "base/strings.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/csv.h"
@@ -48,6 +49,7 @@ int show_usage_report(Invocation& in) {
     if (const auto got = client->get_message("/v1/usage", report, query); !got)
         return fail(in, "Error retrieving usage: {}", got.error().message());
     if (wants_data(in)) return print_data(in, model::json::encode(report));
+    if (report.rows().empty()) warn_of_unknown_namespace(in, *client);
     (in.on("csv") ? print_usage_csv : print_usage_table)(in, report);
     return kExitOk;
 }

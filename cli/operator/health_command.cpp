@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `health` command, which lists what needs attention in the cluster.
 #include "base/strings.h"
+#include "cli/framework/namespace_hint.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "model/json/json.h"
@@ -37,6 +38,7 @@ int show_cluster_health(Invocation& in) {
             client->get_message("/v1/problems", list, {{"namespace", selected.empty() ? "*" : selected}});
         !got)
         return fail(in, "Error querying cluster health: {}", got.error().message());
+    warn_of_unknown_namespace(in, *client);  // the problems of nodes are listed for any namespace
     if (!wants_data(in))
         print_problems(in, list);
     else if (print_data(in, model::json::encode(list)) != kExitOk)

@@ -6,7 +6,6 @@
 #include "cli/framework/error_text.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
-#include "cli/job/plain_error.h"
 #include "model/interruption_text.h"
 #include "model/status.h"
 
@@ -15,12 +14,6 @@ namespace drover::cli {
 void print_run_note(const Streams& io, std::string_view text) {
     io.err(fmt::format("==> {}\n",
                        for_terminal(io.err_is_terminal ? error_for_terminal(text) : std::string(text))));
-}
-
-bool is_transient_error(const Error& error) {
-    const Code code = error.code();
-    return code != Code::NotFound && code != Code::PermissionDenied && code != Code::Unauthenticated &&
-           code != Code::InvalidArgument && code != Code::Unimplemented;
 }
 
 api::Client attached_client(const api::Client& client) {
@@ -63,15 +56,9 @@ Status RunWatcher::read(int64_t wait_ns) {
 Status RunWatcher::update(int64_t wait_ns) {
     std::this_thread::sleep_for(std::chrono::nanoseconds(next_read_at_ - mono_now()));
     wait_ns = wait_reporter_.limit_wait(wait_ns);
-    for (bool warned = false;; warned = true) {
-        auto status = read(wait_ns);
-        if (status && warned) print_run_note(io_, "Reconnected");
-        if (status || index_ == 0 || !is_transient_error(status.error())) return status;
-        if (!warned)
-            print_run_note(io_, fmt::format("The connection is lost, but the run continues; retrying ({})",
-                                            plain_error(status.error())));
-        std::this_thread::sleep_for(std::chrono::seconds(1));
-    }
+    if (index_ == 0) return read(wait_ns);
+    return retry_through_outage([&] { return read(wait_ns); },
+                                [&](std::string_view text) { print_run_note(io_, text); });
 }
 
 void RunWatcher::report_wait() {

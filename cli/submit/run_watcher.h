@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "cli/framework/command.h"
+#include "cli/job/outage.h"
 #include "cli/job/run_ref.h"
 #include "cli/job/wait_reporter.h"
 #include "proto/model/allocation.pb.h"
@@ -17,8 +18,6 @@ namespace drover::cli {
 
 // Prints one of the command's own messages to stderr. Thread-safe.
 void print_run_note(const Streams& io, std::string_view text);
-// Returns true if the same request may succeed later.
-bool is_transient_error(const Error& error);
 // Returns a client with the same settings that soon notices a dead connection.
 api::Client attached_client(const api::Client& client);
 Status cancel_submitted_run(api::Client& client, const std::string& job_id);

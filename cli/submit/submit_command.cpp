@@ -32,6 +32,11 @@ Result<model::Namespace> read_run_namespace(api::Client& client) {
     const auto read = client.get_message("/v1/namespace/" + api::escape_segment(name), ns);
     if (read) return ns;
     if (read.error().code() != Code::NotFound) return read.error();
+    if (name == "default")
+        return Error(
+            Code::NotFound,
+            "this token has no access to the namespace \"default\": set DROVER_NAMESPACE to one that "
+            "`drover namespace list` shows, or check DROVER_TOKEN");
     return make_error(
         Code::NotFound,
         "namespace {:?} does not exist, or this token has no access to it: check DROVER_NAMESPACE and "

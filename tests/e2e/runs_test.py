@@ -83,6 +83,11 @@ class Runs(unittest.TestCase):
         self.assertIn("matches several runs", self.team.cli("job", "cancel", "slo", ok=False).stderr)
         self.assertIn("nothing is started. To run it again: drover job retry slow", again.stdout + again.stderr)
 
+    def test_mistyped_namespace_is_pointed_out(self) -> None:
+        for command in ("runs", "queue", "health", "usage", "job wait sweep"):
+            done = self.node.agent.cli(*command.split(), ok=False, env={"NOMAD_NAMESPACE": "visoin"})
+            self.assertIn('the namespace "visoin" does not exist', done.stderr, command)
+
     def test_dispatcher_cancels_only_its_own_children(self) -> None:
         self.register(script_job("worker", "sleep 3600") | {"ParameterizedJob": {}})
         rules = 'namespace "vision" { capabilities = ["dispatch-job", "read-job"] }'
