@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"
+#include "server-lite/leader/deployment_watcher.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/state/canaries.h"
