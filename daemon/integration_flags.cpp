@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/integration_flags.h"
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 

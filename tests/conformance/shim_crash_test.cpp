@@ -59,7 +59,7 @@ TEST_P(ShimCrash, BeforeItToldOfItsStartFailsTheStartAndAnotherMaySucceed) {
 }
 
 TEST_P(ShimCrash, WhileTheTaskRunsIsMendedUnseen) {
-    for (const std::string& name : {"told", "adopting", "adopted"}) {
+    for (const std::string name : {"told", "adopting", "adopted"}) {
         SCOPED_TRACE(name);
         arm(name);
         ASSERT_FALSE(HasFatalFailure());
@@ -110,7 +110,7 @@ TEST_P(ShimCrash, WhileItStopsItsTaskStillEndsAllOfIt) {
 }
 
 TEST_P(ShimCrash, WhileItTellsTheEndTellsTheTruth) {
-    for (const std::string& name : {"end_seen", "exit_written", "tree_killed", "answered", "leaving"}) {
+    for (const std::string name : {"end_seen", "exit_written", "tree_killed", "answered", "leaving"}) {
         SCOPED_TRACE(name);
         arm(name);
         ASSERT_FALSE(HasFatalFailure());

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "proto/cluster/health.pb.h"
+#include "proto/cluster/rollouts.pb.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/testing/server_fixture.h"
 

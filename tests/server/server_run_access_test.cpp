@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/identities.pb.h"
+#include "proto/cluster/namespaces.pb.h"
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/testing/server_fixture.h"
 

@@ -166,7 +166,8 @@ model::Evaluation redacted_eval(const DutyRef<Evaluations>& current_evaluations,
     std::map<std::string, bool> seen;  // it is asked for each waiting job, under the queue's lock
     evaluations->batch.set_queue_position(eval, [&](const std::string& ns) {
         const auto [known, fresh] = seen.try_emplace(ns);
-        return fresh ? known->second = redactor.can_read_jobs(ns) : known->second;
+        if (fresh) known->second = redactor.can_read_jobs(ns);
+        return known->second;
     });
     return eval;
 }
