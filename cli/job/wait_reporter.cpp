@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/job/wait_reporter.h"
 
-#include "base/clock.h"
 #include "cli/job/queue_command.h"
 #include "proto/cluster/queue.pb.h"
 

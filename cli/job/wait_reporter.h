@@ -6,6 +6,7 @@
 
 #include "api/client/client.h"
 #include "base/backoff.h"
+#include "base/clock.h"
 #include "proto/model/run.pb.h"
 
 namespace drover::cli {
