@@ -197,7 +197,8 @@ if(TARGET drover_agent AND TARGET drover_server-lite)
   target_include_directories(drover PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/revision)
   # The linker keeps the first copy of each inline function, which should be one that is optimized for speed.
   target_link_libraries(drover PRIVATE ${DROVER_HOT_LIBRARIES})
-  target_link_libraries(drover PRIVATE drover_flags drover_cli_agent drover_daemon drover_cli drover_agent drover_server-lite drover_ui)
+  # drover_cli calls into drover_cli_agent, and GNU ld searches only later libraries.
+  target_link_libraries(drover PRIVATE drover_flags drover_cli drover_cli_agent drover_daemon drover_agent drover_server-lite drover_ui)
   # Of what the agent does for a short task, a quarter was malloc(3): protobuf messages are made of many small strings.
   if(NOT DROVER_SANITIZE)
     target_link_libraries(drover PRIVATE PkgConfig::JEMALLOC)

@@ -259,7 +259,8 @@ Result<IoResult> TlsSession::read(char* to, size_t size) {
     ERR_clear_error();
     errno = 0;
     size_t got = 0;
-    return outcome(SSL_read_ex(ssl_, to, size, &got), got, "read");
+    const int result = SSL_read_ex(ssl_, to, size, &got);
+    return outcome(result, got, "read");
 }
 
 Result<IoResult> TlsSession::write(std::string_view bytes) {
@@ -267,7 +268,8 @@ Result<IoResult> TlsSession::write(std::string_view bytes) {
     ERR_clear_error();
     errno = 0;
     size_t sent = 0;
-    return outcome(SSL_write_ex(ssl_, bytes.data(), bytes.size(), &sent), sent, "write");
+    const int result = SSL_write_ex(ssl_, bytes.data(), bytes.size(), &sent);
+    return outcome(result, sent, "write");
 }
 
 Result<IoResult> TlsSession::peek(char& next) {
@@ -275,7 +277,8 @@ Result<IoResult> TlsSession::peek(char& next) {
     ERR_clear_error();
     errno = 0;
     size_t got = 0;
-    return outcome(SSL_peek_ex(ssl_, &next, 1, &got), got, "read");
+    const int result = SSL_peek_ex(ssl_, &next, 1, &got);
+    return outcome(result, got, "read");
 }
 
 bool TlsSession::holds_input() {
