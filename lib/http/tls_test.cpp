@@ -58,16 +58,18 @@ TEST_F(TlsTest, AcceptsMatchingDnsNameOrIp) {
 }
 
 TEST_F(TlsTest, ExplainsRejectedCertificate) {
-    EXPECT_EQ(fetch(authority_.issue({"other.example", "10.0.0.1"})),
+    const std::string other = fetch(authority_.issue({"other.example", "10.0.0.1"}));
+    EXPECT_EQ(other,
               fmt::format("!tls: localhost:{}: the certificate is for other.example, 10.0.0.1", port_));
-    EXPECT_EQ(fetch(authority_.issue({"localhost"}), "127.0.0.1"),
-              fmt::format("!tls: 127.0.0.1:{}: the certificate is for localhost", port_));
+    const std::string by_address = fetch(authority_.issue({"localhost"}), "127.0.0.1");
+    EXPECT_EQ(by_address, fmt::format("!tls: 127.0.0.1:{}: the certificate is for localhost", port_));
     const std::string expired = fetch(authority_.issue({"localhost"}, -1));
     EXPECT_EQ(expired.find(fmt::format("!tls: localhost:{}: the certificate expired on 20", port_)), 0u)
         << expired;
     const Authority unknown("Somebody");
+    const std::string untrusted = fetch(unknown.issue({"localhost"}));
     EXPECT_EQ(
-        fetch(unknown.issue({"localhost"})),
+        untrusted,
         fmt::format("!tls: localhost:{}: the certificate was signed by an unknown authority (CN = Somebody)",
                     port_));
     tls_.skip_verify = true;
