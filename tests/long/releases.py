@@ -27,6 +27,7 @@ RELEASES = {
     "b758592": ["client"],  # this release has no server replication, so it cannot do a rolling upgrade
     "e55347d7": ["upgrade", "linearizable", "client"],
     "eb9e835e": ["upgrade_under_load", "linearizable", "client"],
+    "1e678f71": ["upgrade_under_load", "linearizable", "client"],
 }
 
 

@@ -3,18 +3,22 @@
 import os
 import re
 import shutil
+import subprocess
 import time
 import unittest
 from pathlib import Path
 from typing import Any, Sequence
 
-from drover import wait_for
+from drover import DROVER, wait_for
+from enrolled_agent import EnrolledAgent
+from recommended_cluster import RecommendedCluster
 from release import ABSENT, PLACE, Difference, Release
 from require import require
 from servers import agree
 from token_agent import TokenAgent
 
 SERVERS = ("server-1", "server-2", "server-3")
+SERVER_PROGRAM = Path(PLACE, "drover")  # the servers' user may have no access to the build directory
 NODE = r"(node|nodes.[\w-]+)"
 # These node fields change because the client fingerprints the test machine and the current drover version.
 FINGERPRINTED = [
@@ -36,8 +40,8 @@ class ReleasedAgent(TokenAgent):
         # Keeps the node ready in tests that start no client.
         Path(self.config).write_text(config.replace("server {", 'server {\n  failover_heartbeat_ttl = "1h"'))
         self.data_dir = f"{PLACE}/{name}"
-        if name == "client":
-            self.cgroup = "cluster-released"
+        if parent := re.search(r'cgroup_parent += "(.*)"', config):
+            self.cgroup = parent[1]
 
     def destroy(self) -> None:
         shutil.rmtree(os.path.dirname(self.config))
@@ -46,6 +50,17 @@ class ReleasedAgent(TokenAgent):
 
     def leader(self) -> str:
         return str(self.get("/v1/status/leader"))
+
+
+class ReleasedMachine(EnrolledAgent, ReleasedAgent):
+    def __init__(self, release: Release, name: str) -> None:
+        recorded = release.directory / f"{name}.d"
+        super().__init__(name, (recorded / "agent.hcl").read_text())
+        self.token = release.load("index.json")["secrets"]["management"]
+        self.flags = ["-config", shutil.copy(recorded / "cluster.hcl", self.dir)]
+        if name in SERVERS:
+            self.user, self.program = os.stat(self.data_dir).st_uid, str(SERVER_PROGRAM)
+            subprocess.run(["chown", "-R", str(self.user), self.dir], check=True)
 
 
 def changed_by_restore(running_alloc: str, blocked_eval: str) -> list[str]:
@@ -137,3 +152,30 @@ class Cases(unittest.TestCase):
                     self.assert_intact(server)
                 finally:
                     server.destroy()
+
+
+class EnrolledCases(Cases):
+    """For a cluster that was set up by `cluster init` and `join`."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        SERVER_PROGRAM.parent.chmod(0o755)
+        SERVER_PROGRAM.touch()
+        subprocess.check_call(["mount", "--bind", DROVER, SERVER_PROGRAM])
+        self.addCleanup(subprocess.check_call, ["umount", SERVER_PROGRAM])
+
+    def agent(self, name: str) -> ReleasedAgent:
+        return ReleasedMachine(self.release, name)
+
+    def restore_into_new_cluster(self) -> tuple[TokenAgent, Any]:
+        """Returns the new server and its own machine record."""
+        cluster = self.enterContext(RecommendedCluster(servers=1, clients=0))
+        server = cluster.prepare_restore()
+        own, = server.get("/v1/cluster/machines")
+        Path(server.dir, "passphrase").write_text(self.index["secrets"]["passphrase"])
+        snapshot = shutil.copy(self.release.directory / "saved.snap", server.dir)
+        own_ca = server.trust_bundle()
+        server.cli("operator", "snapshot", "restore", "-passphrase-file=passphrase", snapshot)
+        cluster.use_token(self.index["secrets"]["management"])
+        wait_for("the server adopts the restored CA", lambda: server.trust_bundle() != own_ca and server.leader())
+        return server, own

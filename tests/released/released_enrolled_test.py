@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Opens the data of release eb9e835e, whose cluster was set up by `cluster init` and `join`, and restores its snapshot
 into a new cluster."""
-import shutil
 import subprocess
 import time
 import unittest
@@ -11,10 +10,8 @@ from typing import Any
 
 import recorded_cluster
 from drover import DROVER, ApiError, job, task, wait_for
-from enrolled_agent import EnrolledAgent
 from enrollment import new_machine
-from recommended_cluster import RecommendedCluster
-from recorded_cluster import FINGERPRINTED, NODE, SERVERS, ReleasedAgent
+from recorded_cluster import FINGERPRINTED, NODE, SERVERS
 from release import PLACE, Release
 from servers import agree
 from token_agent import TokenAgent
@@ -22,8 +19,6 @@ from token_agent import TokenAgent
 RELEASE = Release("eb9e835e")
 SECRETS = RELEASE.load("index.json")["secrets"]
 RUNNING = [alloc for alloc in RELEASE.response("allocations") if alloc["ClientStatus"] == "running"]
-SERVER_UID = 999
-SERVER_PROGRAM = Path(PLACE, "drover")  # that user may have no access to the build directory
 VOLUME = Path(PLACE, "volume")  # each batch task appends a line to the file with its job's name
 
 # Fields that the release reported wrongly, with the value required now. A fix adds its rows and their reason.
@@ -59,29 +54,8 @@ CHANGED_BY_CLIENT = [
 APPENDED = [r"evaluations.[\w-]+", rf"{RUNNING_ALLOC}.TaskStates.t.Events.\d+"]
 
 
-class ReleasedMachine(EnrolledAgent, ReleasedAgent):
-    def __init__(self, name: str) -> None:
-        recorded = RELEASE.directory / f"{name}.d"
-        super().__init__(name, (recorded / "agent.hcl").read_text())
-        self.token = SECRETS["management"]
-        self.flags = ["-config", shutil.copy(recorded / "cluster.hcl", self.dir)]
-        if name in SERVERS:
-            self.user, self.program = SERVER_UID, str(SERVER_PROGRAM)
-            subprocess.run(["chown", "-R", str(SERVER_UID), self.dir], check=True)
-
-
-class ReleasedEnrolledCluster(recorded_cluster.Cases):
+class ReleasedEnrolledCluster(recorded_cluster.EnrolledCases):
     release, corrected, changed_by_servers, appended = RELEASE, CORRECTED, CHANGED_BY_SERVERS, APPENDED
-
-    def setUp(self) -> None:
-        super().setUp()
-        SERVER_PROGRAM.parent.chmod(0o755)
-        SERVER_PROGRAM.touch()
-        subprocess.check_call(["mount", "--bind", DROVER, SERVER_PROGRAM])
-        self.addCleanup(subprocess.check_call, ["umount", SERVER_PROGRAM])
-
-    def agent(self, name: str) -> ReleasedAgent:
-        return ReleasedMachine(name)
 
     def assert_credentials_work(self, server: TokenAgent) -> None:
         super().assert_credentials_work(server)
@@ -114,15 +88,7 @@ class ReleasedEnrolledCluster(recorded_cluster.Cases):
             member["Tags"].get("machine", "").split(".")[0] for member in leader.get("/v1/agent/members")["Members"]})
 
     def test_snapshot_restores_into_a_new_cluster(self) -> None:
-        cluster = self.enterContext(RecommendedCluster(servers=1, clients=0))
-        server = cluster.prepare_restore()
-        own, = server.get("/v1/cluster/machines")
-        Path(server.dir, "passphrase").write_text(SECRETS["passphrase"])
-        snapshot = shutil.copy(RELEASE.directory / "saved.snap", server.dir)
-        own_ca = server.trust_bundle()
-        server.cli("operator", "snapshot", "restore", "-passphrase-file=passphrase", snapshot)
-        cluster.use_token(SECRETS["management"])
-        wait_for("the server adopts the restored CA", lambda: server.trust_bundle() != own_ca and server.leader())
+        server, own = self.restore_into_new_cluster()
         self.assert_intact(server, [*CHANGED_BY_RESTORE, f"cluster_machines.{own['ID']}"])
         self.assert_credentials_work(server)
 
