@@ -17,6 +17,7 @@
 #include "agent/allocdir/alloc_dir.h"
 #include "base/files.h"
 #include "base/uuid.h"
+#include "tests/support/privileges.h"
 #include "tests/support/refuse_calls.h"
 
 namespace drover::agent {
@@ -25,7 +26,8 @@ namespace {
 class MountsTest : public testing::Test {
  protected:
     void SetUp() override {
-        if (::geteuid() != 0 || ::unshare(CLONE_NEWNS) != 0) GTEST_SKIP() << "needs root";
+        SKIP_UNLESS_PRIVILEGED();
+        ASSERT_EQ(::unshare(CLONE_NEWNS), 0);
         ASSERT_EQ(::mount(nullptr, "/", nullptr, MS_REC | MS_SHARED, nullptr), 0);  // as on a host with systemd
         top_ = fmt::format("/tmp/drover mounts-{}", new_uuid());
         ASSERT_TRUE(make_dirs(top_ + "/host/below", 0755));

@@ -8,6 +8,7 @@
 #include <boost/asio/post.hpp>
 
 #include "agent/testing/host_fixture.h"
+#include "tests/support/privileges.h"
 #include "tests/support/refuse_calls.h"
 
 namespace drover::agent {
@@ -362,6 +363,7 @@ TEST_F(HostTest, APluginThatFailsKeepsTheNameItHad) {
 }
 
 TEST_F(HostTest, DevStopLeavesNothing) {
+    SKIP_UNLESS_PRIVILEGED();
     install_mock();
     start_mock();
     const int pid = only().pid;

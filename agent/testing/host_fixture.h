@@ -95,7 +95,7 @@ class HostTest : public ::testing::Test {
         for (auto& thread : threads_) thread.join();
         EXPECT_TRUE(remove_tree(dir_));
         auto group = cgroup::Cgroup::open("drover-test-" + std::to_string(::getpid()));
-        if (group) {
+        if (group && group->exists()) {
             EXPECT_TRUE(group->remove(5 * kSecond));
         }
     }

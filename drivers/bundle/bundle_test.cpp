@@ -173,6 +173,7 @@ TEST(OciBundle, SymlinksOfTheMachineStayOrAreFollowed) {
 }
 
 TEST(OciBundle, WritableRootsAreOverlays) {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
     char name[] = "/tmp/drover-oci-XXXXXX";
     ASSERT_NE(::mkdtemp(name), nullptr);
     const std::string dir = name;

@@ -5,6 +5,7 @@
 
 #include "base/files.h"
 #include "drover/cdi.h"
+#include "tests/support/privileges.h"
 
 namespace drover::sdk {
 namespace {
@@ -25,7 +26,8 @@ devices:
 class SdkCdi : public ::testing::Test {
  protected:
     void SetUp() override {
-        if (::unshare(CLONE_NEWNS) != 0) GTEST_SKIP() << "needs root";
+        SKIP_UNLESS_PRIVILEGED();
+        ASSERT_EQ(::unshare(CLONE_NEWNS), 0);
         ASSERT_EQ(::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
         ASSERT_EQ(::mount("tmpfs", "/var/run", "tmpfs", 0, nullptr), 0);
         ASSERT_TRUE(make_dirs("/var/run/cdi"));

@@ -20,6 +20,7 @@
 #include "drover/resolv_conf.h"
 #include "drover/signals.h"
 #include "drover/usage.h"
+#include "tests/support/privileges.h"
 
 namespace drover::drivers {
 namespace {
@@ -79,7 +80,7 @@ TEST(RunDir, GoesWithItsTaskOrWithItsOwner) {
 
 // Two agents that share /run, one with a data directory that only itself sees.
 TEST(RunDir, OfAnAgentWithMountsOfItsOwnStaysAsLongAsAnyProcessOfIt) {
-    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+    SKIP_UNLESS_PRIVILEGED();
     char mine_name[] = "/tmp/drover-owner-XXXXXX", theirs_name[] = "/tmp/drover-owner-XXXXXX";
     const std::string mine = ::mkdtemp(mine_name), theirs = ::mkdtemp(theirs_name);
     const std::string parent = "drover-test-" + short_id(new_uuid());

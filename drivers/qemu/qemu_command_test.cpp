@@ -156,6 +156,8 @@ TEST_F(QemuCommand, NeitherEnvironmentNorFirmwareBypassesTheAllowlist) {
 
 // qemu is asked about each flag that it names; "-version" keeps it from starting anything.
 TEST(QemuFlags, WhichTakeAValueIsTrueOfTheInstalledOne) {
+    if (::access("/usr/bin/qemu-system-x86_64", X_OK) != 0)
+        GTEST_SKIP() << "needs /usr/bin/qemu-system-x86_64";
     auto run = [](const std::vector<std::string>& args) {
         std::vector<std::string> argv = {"/usr/bin/qemu-system-x86_64"};
         argv.insert(argv.end(), args.begin(), args.end());

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/files.h"
+#include "tests/support/privileges.h"
 
 namespace drover::drivers {
 namespace {
@@ -72,7 +73,7 @@ TEST_F(QemuImage, FindsImagesInAllowedPlacesWithTheirFormat) {
 }
 
 TEST_F(QemuImage, ARawImageStaysOne) {
-    if (::geteuid() != 0) GTEST_SKIP() << "only root can make a file remember";
+    SKIP_UNLESS_PRIVILEGED();  // for trusted extended attributes
     put("images/base", "x");
     put("alloc/vm/local/disk.img", "what a guest boots from");
     EXPECT_TRUE(find("local/disk.img"));

@@ -20,9 +20,6 @@ namespace {
 // The parameter is the errno that pidfd calls fail with, or 0 to allow them.
 class ProcessExit : public ::testing::TestWithParam<int> {
  protected:
-    void SetUp() override {
-        if (::geteuid() != 0 && GetParam() != 0) GTEST_SKIP() << "only root may refuse calls";
-    }
     // Runs `work` while a seccomp filter makes pidfd calls fail, if the test parameter asks for that. It uses
     // a separate thread, because the filter cannot be removed.
     static void with_refusal(const std::function<void()>& work) {

@@ -17,6 +17,7 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "tests/support/eventually.h"
+#include "tests/support/privileges.h"
 
 namespace drover::cgroup {
 namespace {
@@ -215,7 +216,8 @@ TEST_F(FakeV2, ReadsStats) {
 }
 
 TEST(UnifiedCgroup, GroupsBelowProcessesAreRefused) {
-    if (::geteuid() != 0 || mounted().version != Version::V2) GTEST_SKIP() << "needs root and cgroup v2";
+    SKIP_UNLESS_PRIVILEGED();
+    if (mounted().version != Version::V2) GTEST_SKIP() << "needs cgroup v2";
     const std::string path = "drover-test-" + short_id(new_uuid());
     auto group = Cgroup::create(path);
     ASSERT_TRUE(group);
@@ -237,7 +239,8 @@ TEST(UnifiedCgroup, KillsThroughTheKernel) {
     if (layout.version == Version::V1 && layout.hierarchy("unified"))
         layout.root2 = *layout.hierarchy("unified");
     layout.version = Version::V2;
-    if (::geteuid() != 0 || layout.root2.empty()) GTEST_SKIP() << "needs root and cgroup2";
+    SKIP_UNLESS_PRIVILEGED();
+    if (layout.root2.empty()) GTEST_SKIP() << "needs cgroup2";
     const std::string parent = "drover-test-" + short_id(new_uuid());
     auto group = Cgroup::create(parent + "/task/below", {}, layout);
     ASSERT_TRUE(group) << group.error().message();
@@ -264,7 +267,8 @@ TEST(UnifiedCgroup, KillsThroughTheKernel) {
 class RealCgroup : public ::testing::Test {
  protected:
     void SetUp() override {
-        if (::geteuid() != 0 || mounted().version == Version::None) GTEST_SKIP() << "needs root and cgroups";
+        SKIP_UNLESS_PRIVILEGED();
+        if (mounted().version == Version::None) GTEST_SKIP() << "needs cgroups";
         path_ = "drover-test-" + short_id(new_uuid());
         auto group = Cgroup::create(path_ + "/task");
         ASSERT_TRUE(group) << group.error().message();

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
+#include "tests/support/privileges.h"
 
 #ifdef DROVER_SANITIZED
 // cgroup_config_create_template_group() leaks its copy of the template: 5 KB per controller and new cgroup.
@@ -23,7 +24,8 @@ namespace {
 class ServiceGroup : public ::testing::Test {
  protected:
     void SetUp() override {
-        if (::geteuid() != 0 || mounted().version == Version::None) GTEST_SKIP() << "needs root and cgroups";
+        SKIP_UNLESS_PRIVILEGED();
+        if (mounted().version == Version::None) GTEST_SKIP() << "needs cgroups";
         char name[] = "/tmp/drover-cgconfig-XXXXXX";
         ASSERT_NE(::mkdtemp(name), nullptr);
         dir_ = name;

@@ -15,6 +15,7 @@
 #include "net/bridge.h"
 #include "net/host_state.h"
 #include "net/links.h"
+#include "tests/support/privileges.h"
 
 namespace drover::net {
 namespace {
@@ -26,7 +27,8 @@ std::string shell(const std::string& script) {
 class TaskNetworkTest : public ::testing::Test {
  protected:
     void SetUp() override {
-        if (::unshare(CLONE_NEWNET | CLONE_NEWNS) != 0) GTEST_SKIP() << "namespaces need root";
+        SKIP_UNLESS_PRIVILEGED();
+        ASSERT_EQ(::unshare(CLONE_NEWNET | CLONE_NEWNS), 0);
         ASSERT_EQ(::mount("", "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
         ASSERT_EQ(::mount("tmpfs", "/run", "tmpfs", 0, nullptr), 0);
     }

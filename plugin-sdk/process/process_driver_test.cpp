@@ -18,6 +18,7 @@
 #include "base/uuid.h"
 #include "cgroup/cgroup.h"
 #include "tests/support/eventually.h"
+#include "tests/support/privileges.h"
 
 namespace drover::sdk {
 namespace {
@@ -65,7 +66,7 @@ std::string network_of(const std::string& pid) {
 class ProcessDriverTest : public ::testing::Test {
  protected:
     void SetUp() override {
-        if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+        SKIP_UNLESS_PRIVILEGED();
         char name[] = "/tmp/drover-driver-XXXXXX";
         dir_ = ::mkdtemp(name);
         ASSERT_EQ(::chmod(name, 0711), 0);  // tasks may be other users

@@ -20,6 +20,7 @@
 #include "plugin-sdk/process/shim_client.h"
 #include "plugin-sdk/process/spec_writer.h"
 #include "tests/support/eventually.h"
+#include "tests/support/privileges.h"
 
 namespace drover::sdk {
 
@@ -33,7 +34,7 @@ inline bool process_alive(pid_t pid) {
 class ProcessTaskTest : public ::testing::Test {
  protected:
     void SetUp() override {
-        if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+        SKIP_UNLESS_PRIVILEGED();
         char name[] = "/tmp/drover-process-XXXXXX";
         ASSERT_NE(::mkdtemp(name), nullptr);
         dir_ = name;

@@ -15,7 +15,7 @@ ProcessSpec sample() {
     spec.args = {"one", ""};
     spec.env = {"A=B"};
     spec.cgroup = "drover/task/x";
-    spec.user = ProcessUser{1, 2, {3, 4}};
+    if (::geteuid() == 0) spec.user = ProcessUser{1, 2, {3, 4}};
     return spec;
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/files.h"
 #include "base/launch.h"
+#include "base/search_path.h"
 #include "base/subprocess.h"
 #include "server-lite/log/etcd/etcd_log.h"
 #include "server-lite/testing/log_fixture.h"
@@ -92,6 +93,16 @@ class EtcdProcess {
     const std::string scheme_;
     const int port_, peers_;
     pid_t pid_ = 0;
+};
+
+// Skips the test if it is called from SetUp() and etcd is not installed.
+inline void require_etcd() {
+    if (!find_program("etcd") || !find_program("etcdctl"))
+        GTEST_SKIP() << "etcd is not installed (run tools/setup tests)";
+}
+
+class EtcdTest : public ::testing::Test {
+    void SetUp() override { require_etcd(); }
 };
 
 // All tests of a process share one etcd. Each test uses its own directory as its key prefix.

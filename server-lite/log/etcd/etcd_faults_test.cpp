@@ -12,6 +12,7 @@ namespace {
 
 using raft::LogDir;
 using raft::propose;
+using EtcdFaults = EtcdTest;
 
 EtcdLogOptions at(const EtcdProcess& etcd) {
     EtcdLogOptions options;
@@ -28,7 +29,7 @@ bool has(const std::string& text, const std::string& part) {
     return text.find(part) != std::string::npos;
 }
 
-TEST(EtcdFaults, AKilledEtcdLosesNothingAndDoesNothingTwice) {
+TEST_F(EtcdFaults, AKilledEtcdLosesNothingAndDoesNothingTwice) {
     EtcdProcess etcd;
     Writer writer("cluster", at(etcd)), reader("cluster", at(etcd));
     writer.start();
@@ -77,7 +78,7 @@ TEST(EtcdFaults, AKilledEtcdLosesNothingAndDoesNothingTwice) {
         << writer.machine.read().size() << " and " << reader.machine.read().size() << " entries";
 }
 
-TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
+TEST_F(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     EtcdProcess etcd;
     Writer writer("cluster", at(etcd));
     writer.start();
@@ -100,7 +101,7 @@ TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     EXPECT_EQ(std::count(commands.begin(), commands.end(), "c"), 0);
 }
 
-TEST(EtcdFaults, AFullEtcdRejectsWritesUntilSpaceIsFreed) {
+TEST_F(EtcdFaults, AFullEtcdRejectsWritesUntilSpaceIsFreed) {
     EtcdProcess etcd({"--quota-backend-bytes=20000000"});
     Writer writer("cluster", at(etcd));
     writer.start();
@@ -131,7 +132,7 @@ TEST(EtcdFaults, AFullEtcdRejectsWritesUntilSpaceIsFreed) {
     EXPECT_EQ(writer.commands(), (std::vector<std::string>{"a", "c"}));
 }
 
-TEST(EtcdFaults, RunningServersAdoptARestoredEtcd) {
+TEST_F(EtcdFaults, RunningServersAdoptARestoredEtcd) {
     EtcdProcess etcd;
     Writer writer("cluster", at(etcd)), reader("cluster", at(etcd));
     writer.start();
@@ -157,7 +158,7 @@ TEST(EtcdFaults, RunningServersAdoptARestoredEtcd) {
     EXPECT_EQ(now.back(), "new");
 }
 
-TEST(EtcdFaults, ALaggingServerCatchesUpFromTheSnapshot) {
+TEST_F(EtcdFaults, ALaggingServerCatchesUpFromTheSnapshot) {
     const LogDir prefix;
     Writer writer(prefix.path), late(prefix.path);
     writer.start();
@@ -169,7 +170,7 @@ TEST(EtcdFaults, ALaggingServerCatchesUpFromTheSnapshot) {
     EXPECT_EQ(late.machine.read(), writer.machine.read());
 }
 
-TEST(EtcdFaults, AServerBelongsToOneCluster) {
+TEST_F(EtcdFaults, AServerBelongsToOneCluster) {
     const LogDir one, two;
     Writer a(one.path), b(two.path);
     const auto of_a = [&](const std::string& prefix) {
@@ -199,7 +200,7 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
     EXPECT_TRUE(propose(*other.log, "x"));
 }
 
-TEST(EtcdFaults, MigratesALocalStateToAnEmptyEtcd) {
+TEST_F(EtcdFaults, MigratesALocalStateToAnEmptyEtcd) {
     const LogDir prefix;
     auto options = without_retries();
     options.id = "11111111-1111-1111-1111-111111111111";
@@ -220,7 +221,7 @@ TEST(EtcdFaults, MigratesALocalStateToAnEmptyEtcd) {
     EXPECT_TRUE(has(Writer(prefix.path, options, before).error, "another cluster"));
 }
 
-TEST(EtcdFaults, NeverSkipsUnreadableData) {
+TEST_F(EtcdFaults, NeverSkipsUnreadableData) {
     const LogDir prefix;
     auto& etcd = EtcdEngine::etcd();
     Writer writer(prefix.path), reader(prefix.path);
@@ -237,7 +238,7 @@ TEST(EtcdFaults, NeverSkipsUnreadableData) {
     EXPECT_TRUE(has(Writer(prefix.path).error, "is not a drover snapshot"));
 }
 
-TEST(EtcdFaults, RequiresTrustedCertificates) {
+TEST_F(EtcdFaults, RequiresTrustedCertificates) {
     const LogDir files;
     const http::testing::Authority authority, unknown("Somebody");
     const auto write = [&](const std::string& name, const std::string& text) {

@@ -43,7 +43,7 @@ class StalledWatchRuntime final : public Runtime {
     std::future<void> released_ = release_.get_future();
 };
 
-class EtcdLogTest : public ::testing::Test {
+class EtcdLogTest : public EtcdTest {
  protected:
     LogDir prefix_;
     const std::string& prefix = prefix_.path;

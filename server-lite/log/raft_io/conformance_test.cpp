@@ -57,7 +57,11 @@ using Engines = ::testing::Types<Raft, FaultyRaft, etcd::EtcdEngine>;
 template <class Engine>
 class Conformance : public ::testing::Test {
  protected:
-    void SetUp() override { ASSERT_NO_FATAL_FAILURE(open()); }
+    void SetUp() override {
+        if (std::is_same_v<Engine, etcd::EtcdEngine>) etcd::require_etcd();
+        if (IsSkipped()) return;
+        ASSERT_NO_FATAL_FAILURE(open());
+    }
     void open(uint64_t threshold = 8192) {
         machine = std::make_unique<RecordingFsm>();
         auto opened = Engine::open(dir.path, threshold, *machine);
