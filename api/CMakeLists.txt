@@ -53,6 +53,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     server/body_pump.cpp
     server/context.cpp
     server/exchange.cpp
+    server/failures.cpp
     server/host_check.cpp
     server/http_server.cpp
     server/message.cpp
@@ -75,6 +76,7 @@ drover_test(NAME api_router PCH FULL SRCS server/router_test.cpp DEPS api)
 drover_test(NAME api_http_server PCH FULL DEPS api http_testing
   SRCS
     server/authorization_test.cpp
+    server/failures_test.cpp
     server/http_server_test.cpp
     server/https_test.cpp
     server/proxy_test.cpp
@@ -82,5 +84,6 @@ drover_test(NAME api_http_server PCH FULL DEPS api http_testing
     server/routes_test.cpp
     server/streams_test.cpp
 )
-drover_fuzz(NAME api_target PCH FULL SRCS server/target_fuzz.cpp DEPS api)
-drover_fuzz(NAME exec_frames PCH FULL SRCS exec/exec_frames_fuzz.cpp DEPS api SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/exec_frames)
+drover_fuzz(NAME api_target INPUT_KIB 1024 PCH FULL SRCS server/target_fuzz.cpp DEPS api
+  SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/api_target)
+drover_fuzz(NAME exec_frames INPUT_KIB 1024 PCH FULL SRCS exec/exec_frames_fuzz.cpp DEPS api SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/exec_frames)

@@ -88,12 +88,13 @@ function(drover_plugin)
 endfunction()
 
 # drover_fuzz(NAME hcl_parse SRCS hcl_parse_fuzz.cpp DEPS hcl SEEDS dir): with the fuzz preset a program and a 10 s smoke
-# run. The others only compile it with the tests, so that no change leaves it behind.
+# run. The others only compile it with the tests, so that no change leaves it behind. A parser of network input
+# gives its size limit as INPUT_KIB, and runs for five minutes on inputs up to just beyond that size.
 function(drover_fuzz)
   if(NOT PROJECT_IS_TOP_LEVEL)
     return()
   endif()
-  cmake_parse_arguments(A "" "NAME;PCH" "SRCS;DEPS;LIBS;SEEDS" ${ARGN})
+  cmake_parse_arguments(A "" "NAME;PCH;INPUT_KIB" "SRCS;DEPS;LIBS;SEEDS" ${ARGN})
   if(NOT A_PCH)
     set(A_PCH STD)
   endif()
@@ -114,8 +115,15 @@ function(drover_fuzz)
   endif()
   # New inputs go to the build folder; the seeds in git are only read.
   file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/fuzz-corpus/${A_NAME})
-  drover_test_entry(NAME fuzz_${A_NAME} LABEL fuzz-smoke TIMEOUT 120 COMMAND $<TARGET_FILE:${A_NAME}_fuzz>
-    ARGS -max_total_time=10 -rss_limit_mb=4096 -timeout=10 -artifact_prefix=${PROJECT_BINARY_DIR}/${A_NAME}-
+  set(limits -max_total_time=10 -timeout=10)
+  if(A_INPUT_KIB)
+    math(EXPR bytes "(${A_INPUT_KIB} + 1) * 1024")
+    # This build is unoptimized and instrumented, so a large input can take minutes.
+    set(limits -max_total_time=300 -timeout=1200 -max_len=${bytes} -entropic_scale_per_exec_time=1)
+    target_link_libraries(${A_NAME}_fuzz PRIVATE growing_mutator)
+  endif()
+  drover_test_entry(NAME fuzz_${A_NAME} LABEL fuzz-smoke TIMEOUT 1800 COMMAND $<TARGET_FILE:${A_NAME}_fuzz>
+    ARGS ${limits} -rss_limit_mb=4096 -artifact_prefix=${PROJECT_BINARY_DIR}/${A_NAME}-
          ${PROJECT_BINARY_DIR}/fuzz-corpus/${A_NAME} ${A_SEEDS})
   set_property(GLOBAL APPEND PROPERTY DROVER_FUZZ_TARGETS ${A_NAME}_fuzz)
 endfunction()

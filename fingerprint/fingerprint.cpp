@@ -6,6 +6,7 @@
 
 #include <set>
 
+#include "base/contain.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "fingerprint/detector.h"
@@ -34,7 +35,7 @@ Status run_detectors(const Input& input, model::Node& node) {
     for (const auto& detector : detectors()) {
         const std::string name(detector.name);
         if (!is_wanted(input, name)) continue;
-        auto found = run_with_retries(detector, input, node);
+        auto found = contain("a fingerprint", [&] { return run_with_retries(detector, input, node); });
         if (found) continue;
         if (found.error().code() == Code::InvalidArgument) return std::move(found).error();
         log::warn("client.fingerprint_mgr", "a fingerprint failed",

@@ -97,7 +97,7 @@ drover_test(NAME sdk_server DEPS plugin-sdk
     server/work_lane_test.cpp
 )
 drover_fuzz(NAME sdk_msgpack SRCS wire/msgpack_fuzz.cpp DEPS sdk_wire)
-drover_fuzz(NAME sdk_lenient_parse SRCS wire/lenient_parse_fuzz.cpp DEPS sdk_wire)
+drover_fuzz(NAME sdk_lenient_parse INPUT_KIB 4096 SRCS wire/lenient_parse_fuzz.cpp DEPS sdk_wire)
 drover_fuzz(NAME sdk_hclspec SRCS wire/hclspec_fuzz.cpp DEPS sdk_wire)
 
 # For authors: one archive of all that a plugin links, its headers, and find_package(DroverPluginSDK).

@@ -85,7 +85,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation http
     state/tables_test.cpp
 )
 drover_fuzz(NAME alloc_record PCH SERVER SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
-drover_fuzz(NAME server_input PCH SERVER SRCS input_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/server_input)
+drover_fuzz(NAME server_input INPUT_KIB 8192 PCH SERVER SRCS input_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/server_input)
 drover_fuzz(NAME snapshot_archive PCH SERVER SRCS backup/archive_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/snapshot_archive)
 drover_test(NAME server_backup PCH SERVER DEPS server-lite simulation jobspec
   SRCS

@@ -7,9 +7,25 @@
 #include "server-lite/auth/login/claims.h"
 #include "server-lite/log/peers_file.h"
 #include "server-lite/log/raft_io/wire.h"
+#include "server-lite/membership/gossip/pool.h"
 #include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/version.h"
+
+// Delivers a packet as a datagram and as a stream request, then lets the pool act on what it has learned.
+static void deliver(drover::server::gossip::Packet packet) {
+    using namespace drover::server::gossip;
+    Member self;
+    self.set_name("a");
+    self.set_host("127.0.0.1");
+    self.set_port(1);
+    Pool pool("wan", kWan, self, 1, 0);
+    packet.set_pool(pool.id());
+    (void)pool.step(0, {"127.0.0.2", 1}, packet);
+    (void)pool.answer(0, packet);
+    for (int64_t minutes = 0; minutes < 3; ++minutes) pool.tick(minutes * drover::kMinute);
+    (void)pool.ready();
+}
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover::server;
@@ -19,6 +35,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const std::string text(reinterpret_cast<const char*>(data), size);
 
     (void)gossip::decode(text, kNoKeys);
+    if (gossip::Packet packet; packet.ParseFromString(text)) deliver(packet);
     // When gossip is encrypted, the only packet accepted from a peer without the key is a refusal.
     if (const auto packet = gossip::decode(text, kKeys)) DROVER_ASSERT(packet->has_refusal());
     if (drover::raftwire::Envelope envelope; envelope.ParseFromString(text)) (void)raft::from_wire(envelope);

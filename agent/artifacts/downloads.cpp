@@ -10,6 +10,7 @@
 
 #include "agent/common/strand.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/files.h"
 #include "base/hex.h"
 #include "base/log.h"
@@ -143,7 +144,7 @@ void Downloads::cancel(uint64_t number) {
 
 void Downloads::run(const std::shared_ptr<Transfer>& transfer) {
     for (;;) {
-        const Result<File> result = fetch(*transfer);
+        const Result<File> result = contain("a download", [&] { return fetch(*transfer); });
         std::map<uint64_t, Waiter> waiters;
         {
             std::lock_guard lock(mutex_);

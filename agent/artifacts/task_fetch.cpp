@@ -11,6 +11,7 @@
 #include "agent/common/strand.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/escape.h"
 #include "base/files.h"
 #include "base/isolation_rules.h"
@@ -193,18 +194,19 @@ void TaskFetch::abort_transfers() {
 
 void TaskFetch::begin(size_t number) {
     const Artifact& artifact = wanted_.artifacts[number];
-    const auto source = parse_source(artifact.source, artifact.options);
+    const auto source =
+        contain("an artifact", [&] { return parse_source(artifact.source, artifact.options); });
     if (!source) return end(number, source.error());
     Status begun;
     switch (source->kind) {
         case Source::Kind::Git:
-            return end(number, install_repository(artifact, *source));
+            return end(number, contain("an artifact", [&] { return install_repository(artifact, *source); }));
         case Source::Kind::Http:
-            begun = begin_file(number, *source);
+            begun = contain("an artifact", [&] { return begin_file(number, *source); });
             break;
         case Source::Kind::S3:
         case Source::Kind::Gcs:
-            begun = begin_object(number, *source);
+            begun = contain("an artifact", [&] { return begin_object(number, *source); });
             break;
     }
     if (!begun) end(number, std::move(begun));
@@ -268,16 +270,20 @@ Result<bool> TaskFetch::is_folder(const Artifact& artifact, const Source& source
 
 void TaskFetch::end_object(size_t number, const Source& source, const BucketAccess& access,
                            const Result<Downloads::File>& file) {
-    const auto folder = is_folder(wanted_.artifacts[number], source, access, file);
+    const auto folder =
+        contain("an artifact", [&] { return is_folder(wanted_.artifacts[number], source, access, file); });
     if (!folder) return end(number, access.credentials.explain(folder.error()));
-    if (*folder) return end(number, install_objects(number, source, access));
+    if (*folder)
+        return end(number, contain("an artifact", [&] { return install_objects(number, source, access); }));
     end_file(number, source, file);
 }
 
 void TaskFetch::end_file(size_t number, const Source& source, const Result<Downloads::File>& file) {
     if (!file) return end(number, file.error());
     run_on(*agent_.unpacking_, [self = shared_from_this(), number, source, file = *file] {
-        self->end(number, self->install_file(self->wanted_.artifacts[number], source, *file));
+        self->end(number, contain("an artifact", [&] {
+                      return self->install_file(self->wanted_.artifacts[number], source, *file);
+                  }));
     });
 }
 

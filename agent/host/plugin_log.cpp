@@ -22,12 +22,7 @@ std::optional<log::Level> level_named(std::string_view name) {
 
 std::optional<PluginLogLine> parse_hclog(std::string_view line) {
     if (line.empty() || line.front() != '{') return std::nullopt;
-    json doc;
-    try {
-        doc = try_parse_json(line, [](int depth, json::parse_event_t, json&) { return depth < 32; });
-    } catch (const std::exception&) {
-        return std::nullopt;
-    }
+    const json doc = try_parse_json(line, [](int depth, json::parse_event_t, json&) { return depth < 32; });
     if (!doc.is_object()) return std::nullopt;
     const auto text = [&](const char* key) -> std::optional<std::string> {
         const auto it = doc.find(key);

@@ -9,18 +9,21 @@
 
 #include "agent/host/dial.h"
 #include "agent/host/plugin_rpc_impl.h"
+#include "base/contain.h"
 #include "rpc/grpc_channel.h"
 
 namespace drover::agent {
 
 namespace {
 
+constexpr int kResponseBytesMax = 256 << 20;
+
 // How most calls end: the answer as the SDK's value, or just that there was one.
 template <class Response, class T>
 auto converted(Done<T> done) {
     return [done = std::move(done)](Result<Response> r) {
         if (!r) return done(std::move(r).error());
-        done(wire::from_proto(*r));
+        done(contain("a plugin's response", [&] { return wire::from_proto(*r); }));
     };
 }
 template <class Response>
@@ -67,7 +70,7 @@ Result<std::shared_ptr<PluginRpc>> PluginRpc::connect(const Handshake& address, 
         }
     }
     auto arguments = ports::channel_arguments();
-    arguments.SetMaxReceiveMessageSize(-1);
+    arguments.SetMaxReceiveMessageSize(kResponseBytesMax);
     arguments.SetMaxSendMessageSize(-1);
     arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, "localhost");
     arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
@@ -145,7 +148,7 @@ void PluginRpc::config_schema(Done<std::optional<ConfigSchema>> done) {
             if (!r->has_spec() || r->spec().block_case() == wire::hclspecpb::Spec::BLOCK_NOT_SET) {
                 return done(std::optional<ConfigSchema>());
             }
-            auto schema = ConfigSchema::compile(r->spec());
+            auto schema = contain("a plugin's schema", [&] { return ConfigSchema::compile(r->spec()); });
             if (!schema) return done(std::move(schema).error().context("the schema of the plugin's config"));
             done(std::optional<ConfigSchema>(std::move(*schema)));
         });
@@ -190,7 +193,9 @@ void PluginRpc::task_config_schema(Done<ConfigSchema> done) {
         "TaskConfigSchema", impl_->limits.call_ns, driverpb::TaskConfigSchemaRequest(),
         [done](Result<driverpb::TaskConfigSchemaResponse> r) {
             if (!r) return done(std::move(r).error());
-            done(ConfigSchema::compile(r->spec()).context("the schema of the driver's task config"));
+            done(contain("a plugin's schema", [&] {
+                     return ConfigSchema::compile(r->spec());
+                 }).context("the schema of the driver's task config"));
         });
 }
 

@@ -17,6 +17,7 @@
 #include "agent/common/strand.h"
 #include "agent/host/plugin_rpc.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/fd.h"
 #include "plugin-sdk/wire/device_wire.h"
 #include "proto/plugin/base.pb.h"
@@ -233,8 +234,8 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
             if (!ok) return;
             Response response;
             decoded = impl->decode(buffer, method, response);
+            if (decoded && !gate->load()) decoded = contain(method, [&] { message(response); });
             if (!decoded) return context->TryCancel();
-            if (!gate->load()) message(response);
             StartRead(&buffer);
         }
         void OnDone(const grpc::Status& status) override {

@@ -5,6 +5,7 @@
 
 #include "agent/services/script.h"
 #include "base/clock.h"
+#include "base/log.h"
 #include "drover/exec.h"
 #include "ports/exec_session.h"
 
@@ -138,6 +139,8 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     const auto found = checks_.find(result.id);
     if (found == checks_.end()) return;
     auto& check = found->second;
+    const bool began_failing = result.status == CheckStatus::Critical &&
+                               (check.result.time_ns == 0 || check.result.status != result.status);
     check.result = result;
     if (owner_.redact) check.result.output = owner_.redact(result.output);
     const bool was_healthy = check.healthy_since_ns != 0;
@@ -145,6 +148,14 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     if (healthy != was_healthy) check.healthy_since_ns = healthy ? result.time_ns : 0;
     store_result(check);
     auto& entry = entries_.at(check.service);
+    // The output of a script and the body of a response are the task's own data, which stays out of the log.
+    if (began_failing)
+        log::info("client.checks", "a check is failing",
+                  {{"alloc_id", entry.resolved.row.alloc_id()},
+                   {"check", check.definition.spec.name()},
+                   {"cause", result.status_code != 0 ? fmt::format("status {}", result.status_code)
+                             : check.definition.spec.type() == "script" ? "the script failed"
+                                                                        : check.result.output}});
     if (changed) publish(entry);
     const bool restart = check.watch.due(result.status, mono_now());
     const std::string why = fmt::format("service {:?} is {}: {}", entry.resolved.row.service_name(),

@@ -4,6 +4,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/common/failpoint.h"
+#include "base/contain.h"
 
 namespace drover::agent {
 
@@ -22,7 +23,7 @@ std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::t
             Status status;
             for (; index < table.size() && table[index].run != nullptr; ++index) {
                 failpoint("hook", table[index].name, "before the start");
-                status = table[index].run(*context);
+                status = contain(table[index].name, [&] { return table[index].run(*context); });
                 if (!status) break;
             }
             resume(index, std::move(status));

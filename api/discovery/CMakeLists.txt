@@ -16,4 +16,4 @@ drover_test(NAME discovery PCH FULL DEPS discovery server-lite simulation LIBS r
     dns/dns_test.cpp
     registered_test.cpp
 )
-drover_fuzz(NAME discovery_dns PCH FULL SRCS dns/message_fuzz.cpp DEPS discovery)
+drover_fuzz(NAME discovery_dns INPUT_KIB 64 PCH FULL SRCS dns/message_fuzz.cpp DEPS discovery)

@@ -61,14 +61,7 @@ class Discovery::Impl {
             };
             http_->serve(std::move(options));
         }
-        for (int i = 0; i < kThreads; ++i)
-            threads_.emplace_back([this] {
-                try {
-                    io_.run();
-                } catch (const std::exception& error) {
-                    abort_with(error.what(), __FILE__, __LINE__);
-                }
-            });
+        for (int i = 0; i < kThreads; ++i) threads_.emplace_back([this] { io_.run(); });
     }
 
     // Stop the HTTP server first, since its requests wait on the cache.

@@ -10,8 +10,10 @@
 
 #include "api/exec/exec_frames.h"
 #include "api/exec/websocket.h"
+#include "api/server/failures.h"
 #include "api/server/hangup.h"
 #include "api/server/services.h"
+#include "base/contain.h"
 #include "base/strings.h"
 
 namespace drover::api {
@@ -104,7 +106,8 @@ void ExecSocket::accepted() {
 
 void ExecSocket::open_session() {
     bool taken = exchange_->services.blocking.post([self = shared_from_this()] {
-        auto session = std::make_shared<Result<std::unique_ptr<ports::ExecSession>>>(self->open_());
+        auto session = std::make_shared<Result<std::unique_ptr<ports::ExecSession>>>(
+            contain("an exec session", self->open_));
         self->exchange_->post([self, session] { self->opened(std::move(*session)); });
     });
     if (!taken) refuse(make_error(Code::ResourceExhausted, "too many requests are waiting for this agent"));
@@ -129,10 +132,12 @@ void ExecSocket::read_client() {
         if (error == websocket::error::message_too_big)
             return self->refuse(make_error(
                 Code::InvalidArgument, "the exec message exceeds the limit of {} bytes", kExecFrameBytesMax));
+        log_protocol_error(self->exchange_->request.remote, error);
         if (error) return self->end();
         auto text = beast::buffers_to_string(self->buffer_.data());
         self->buffer_.consume(self->buffer_.size());
-        self->on_message(text);
+        if (const auto handled = contain("an exec message", [&] { self->on_message(text); }); !handled)
+            self->refuse(handled.error());
     });
 }
 
@@ -208,6 +213,7 @@ void ExecSocket::watch() {
 
 void ExecSocket::refuse(const Error& error) {
     if (!ended_ || std::exchange(closing_, true)) return;
+    if (error.code() == Code::InvalidArgument) log_refusal(exchange_->request.remote, error.message());
     const bool known = !session_ || error.code() == Code::Cancelled;
     // What a driver says is shown as clients know it from gRPC; our own refusals are sentences.
     std::string text =

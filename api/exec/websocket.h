@@ -6,6 +6,7 @@
 
 #include <boost/beast/websocket.hpp>
 
+#include "api/server/failures.h"
 #include "api/server/request.h"
 #include "http/stream.h"
 
@@ -13,20 +14,34 @@ namespace drover::api {
 
 using WebSocket = boost::beast::websocket::stream<drover::http::Stream>;
 
+// Logs the error if the client has violated the protocol.
+inline void log_protocol_error(std::string_view remote, boost::system::error_code error) {
+    using Condition = boost::beast::websocket::condition;
+    if (error == Condition::handshake_failed || error == Condition::protocol_violation)
+        log_refusal(remote, error.message());
+}
+
 // Responds with 101, or with 400 if the upgrade request is invalid.
 inline void accept_websocket(WebSocket& socket, const Request& request,
                              std::function<void(boost::system::error_code)> done) {
     namespace beast = boost::beast;
+    constexpr size_t kValueBytesMax = 65'000;  // Beast throws for a header of about 64 KiB
     beast::http::request<beast::http::empty_body> asked(beast::http::verb::get, request.target, 11);
     for (const char* name : {"host", "connection", "upgrade", "sec-websocket-key", "sec-websocket-version",
                              "sec-websocket-protocol"})
-        if (auto value = request.header(name); !value.empty()) asked.set(name, value);
+        if (auto value = request.header(name); !value.empty())
+            asked.set(name, value.substr(0, kValueBytesMax));
     if (request.header("sec-websocket-protocol").find(kExecProtocol) != std::string::npos)
         socket.set_option(
             beast::websocket::stream_base::decorator([](beast::websocket::response_type& response) {
                 response.set(beast::http::field::sec_websocket_protocol, std::string(kExecProtocol));
             }));
-    socket.async_accept(asked, std::move(done));  // Beast does not use `asked` after this call returns
+    // Beast does not use `asked` after this call returns.
+    socket.async_accept(asked,
+                        [remote = request.remote, done = std::move(done)](boost::system::error_code error) {
+                            log_protocol_error(remote, error);
+                            done(error);
+                        });
 }
 
 // Truncates the text at a UTF-8 boundary to fit a close frame.

@@ -2,6 +2,7 @@
 #include "api/server/body_pump.h"
 
 #include "api/server/services.h"
+#include "base/contain.h"
 
 namespace drover::api {
 namespace {
@@ -30,7 +31,8 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
         more_ = reading_;
         if (std::exchange(reading_, true)) return;
         const bool taken = exchange_->services.readers.post([self = shared_from_this()] {
-            auto chunk = self->next_([self] { self->post(&BodyPump::read); });
+            const auto next = [&] { return self->next_([self] { self->post(&BodyPump::read); }); };
+            auto chunk = contain("an HTTP response", next).value_or(Chunk{.failed = true});
             self->exchange_->post(
                 [self, chunk = std::move(chunk)]() mutable { self->send(std::move(chunk)); });
         });

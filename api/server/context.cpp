@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/server/context.h"
 
+#include "api/server/failures.h"
 #include "api/server/limits.h"
 #include "api/server/page_token.h"
 #include "base/clock.h"
@@ -90,8 +91,10 @@ void ask(const ExchangePtr& exchange, const google::protobuf::MethodDescriptor& 
     auto answered = [exchange, on_error, then = std::shared_ptr<Continuation>(std::move(then))](
                         Result<std::unique_ptr<google::protobuf::Message>> result) {
         const auto on = exchange;
-        if (result) return then->run(on, **result);
-        on_error ? on_error(on, result.error()) : on->fail(result.error());
+        contain_request(*on, [&] {
+            if (result) return then->run(on, **result);
+            on_error ? on_error(on, result.error()) : on->fail(result.error());
+        });
     };
     exchange->cluster().call(method, std::move(request), std::move(answered), exchange->cancel);
 }

@@ -3,6 +3,7 @@
 
 #include <future>
 
+#include "api/server/failures.h"
 #include "api/server/services.h"
 #include "base/strings.h"
 
@@ -28,6 +29,10 @@ uint64_t reported_index(const google::protobuf::Message& response) {
         return reported_index(reflection.GetMessage(response, meta));
     const auto* index = type.FindFieldByName("index");
     return index ? std::max<uint64_t>(reflection.GetUInt64(response, index), 1) : 0;
+}
+
+std::function<void()> contained(ExchangePtr exchange, std::function<void()> job) {
+    return [exchange = std::move(exchange), job = std::move(job)] { contain_request(*exchange, job); };
 }
 
 }  // namespace
@@ -181,11 +186,13 @@ void Exchange::post_after(int64_t delay_ms, std::function<void(const ExchangePtr
 }
 
 void Exchange::run_blocking(std::function<void()> job) {
-    if (!services.blocking.post(std::move(job))) fail(503, "too many requests are waiting for this agent");
+    if (!services.blocking.post(contained(shared_from_this(), std::move(job))))
+        fail(503, "too many requests are waiting for this agent");
 }
 
 void Exchange::run_stream(std::function<void()> job) {
-    if (!services.streams.post(std::move(job))) fail(503, "too many streams are open on this agent");
+    if (!services.streams.post(contained(shared_from_this(), std::move(job))))
+        fail(503, "too many streams are open on this agent");
 }
 
 // Nomad's servers answer 500 to most refusals; clients tell the others apart by status.

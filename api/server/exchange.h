@@ -78,6 +78,7 @@ class Exchange : public std::enable_shared_from_this<Exchange>, private ports::C
     // From now on each request is written down before it is done, or answered.
     void begin_audit(bool changes, std::function<void()> then);
 
+    bool answered() const { return answered_; }
     void reply(Response response);
     void reply_json(std::string json, std::vector<std::pair<std::string, std::string>> headers = {});
     void reply_empty();  // 200, no body, no content type

@@ -18,6 +18,7 @@
 
 #include "api/server/services.h"
 #include "api/server/session.h"
+#include "base/contain.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "http/connection.h"
@@ -203,11 +204,8 @@ void HttpServer::Impl::serve(HttpOptions options) {
     }
     for (auto& loop : loops_)
         loop.thread = std::thread([&loop] {
-            try {
-                loop.io.run();
-            } catch (const std::exception& error) {
-                abort_with(error.what(), __FILE__, __LINE__);
-            }
+            // An exception destroys the handler that threw it, and so releases its request or connection.
+            while (!contain("an HTTP connection", [&] { loop.io.run(); })) continue;
         });
 }
 
@@ -218,9 +216,11 @@ void HttpServer::Impl::accept(Listener& listener) {
             ::accept4(listener.acceptor.native_handle(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
         const int number = errno;
         const bool short_of = number == EMFILE || number == ENFILE || number == ENOBUFS || number == ENOMEM;
+        if (!fd && short_of)
+            return accept_later(listener.retry, std::strerror(number),
+                                [this, &listener] { accept(listener); });
+        accept(listener);  // first, so that an exception cannot stop the listener
         if (fd) on_connection(std::move(fd));
-        if (fd || !short_of) return accept(listener);
-        accept_later(listener.retry, std::strerror(number), [this, &listener] { accept(listener); });
     });
 }
 
@@ -240,8 +240,8 @@ void HttpServer::Impl::accept_tasks() {
         auto visitor = services_->options.tasks->accept();
         if (!visitor)
             return accept_later(tasks_retry_, visitor.error().message(), [this] { accept_tasks(); });
-        if (*visitor) on_connection(std::move((*visitor)->connection), (*visitor)->task);
         accept_tasks();
+        if (*visitor) on_connection(std::move((*visitor)->connection), (*visitor)->task);
     });
 }
 

@@ -25,19 +25,17 @@ void add_header(std::string& out, std::string_view name, std::string_view value)
 
 }  // namespace
 
-Request to_request(Message message) {
+Request to_request(drover::http::ParsedMessage message) {
     Request request;
-    request.method = view(message.method_string());
-    if (request.method == "POST") request.method = "PUT";
-    request.target = view(message.target());
-    request.http10 = message.version() < 11;
-    for (const auto& field : message) {
-        auto& value = request.headers[to_lower(view(field.name_string()))];
-        if (!value.empty()) value += ", ";
-        value += view(field.value());
+    request.method = message.method == "POST" ? "PUT" : message.method;
+    request.target = std::move(message.target);
+    request.http10 = message.version < 11;
+    for (const auto& [name, value] : message.headers) {
+        auto& joined = request.headers[to_lower(name)];
+        if (!joined.empty()) joined += ", ";
+        joined += value;
     }
-    request.body = std::move(message.body().text);
-    request.body_file = std::move(message.body().file);
+    request.body = std::move(message.body);
     return request;
 }
 

@@ -1,20 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Converts Beast's parsed request to a Request, and serializes response headers.
+// Converts a parsed request to a Request, and serializes response headers.
 #pragma once
 #include <string>
 
-#include <boost/beast/http/message.hpp>
-
 #include "api/server/request.h"
-#include "api/server/request_body.h"
+#include "http/message_parser.h"
 
 namespace drover::api {
 
-using Message = boost::beast::http::request<RequestBody>;
-
 // Converts a parsed HTTP message to a Request. The path segments and query parameters are left for
 // parse_target() to fill in.
-Request to_request(Message message);
+Request to_request(drover::http::ParsedMessage message);
 
 // How a client knows where the body ends.
 enum class Body { Sized, Chunked, UntilClose };

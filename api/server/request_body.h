@@ -1,13 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A Beast body type that stores a request body in memory or in a temporary file.
+// Temporary files for request bodies that are too large for memory.
 #pragma once
-#include <cstdint>
-#include <memory>
 #include <string>
-
-#include <boost/asio/buffer.hpp>
-#include <boost/beast/core/buffers_range.hpp>
-#include <boost/beast/http/message.hpp>
 
 #include "base/fd.h"
 #include "base/files.h"
@@ -16,44 +10,5 @@ namespace drover::api {
 
 // Creates an unlinked file in `dir`, or in the system's temporary directory if `dir` is empty.
 Result<UniqueFd> make_body_file(const std::string& dir);
-
-struct RequestBody {
-    struct value_type {  // Beast requires this name
-        std::string text;
-        std::shared_ptr<UniqueFd> file;
-        std::string error;  // set if writing to the file failed
-    };
-
-    class reader {
-     public:
-        template <bool IsRequest, class Fields>
-        reader(boost::beast::http::header<IsRequest, Fields>& /*head*/, value_type& body) : body_(body) {}
-        void init(const boost::optional<uint64_t>& length, boost::system::error_code& error) {
-            error = {};
-            if (length && !body_.file) body_.text.reserve(*length);
-        }
-        template <class Buffers>
-        size_t put(const Buffers& buffers, boost::system::error_code& error) {
-            error = {};
-            size_t taken = 0;
-            for (const auto buffer : boost::beast::buffers_range_ref(buffers)) {
-                const std::string_view bytes(static_cast<const char*>(buffer.data()), buffer.size());
-                if (!body_.file) {
-                    body_.text.append(bytes);
-                } else if (auto written = write_all(body_.file->get(), bytes); !written) {
-                    body_.error = "the body cannot be stored: " + written.error().message();
-                    error = boost::asio::error::no_buffer_space;
-                    return taken;
-                }
-                taken += bytes.size();
-            }
-            return taken;
-        }
-        void finish(boost::system::error_code& error) { error = {}; }
-
-     private:
-        value_type& body_;
-    };
-};
 
 }  // namespace drover::api

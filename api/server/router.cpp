@@ -4,6 +4,7 @@
 #include "api/exec/exec_handshake.h"
 #include "api/routes/web_ui.h"
 #include "api/server/context.h"
+#include "api/server/failures.h"
 #include "api/server/host_check.h"
 #include "api/server/limits.h"
 #include "api/server/services.h"
@@ -107,13 +108,10 @@ bool takes_file(std::string_view method, std::string_view target) {
 namespace {
 
 void handle(const ExchangePtr& exchange, const Route& route) {
-    try {
+    contain_request(*exchange, [&] {
         if (const auto* declared = std::get_if<RpcRoute>(&route.handler)) return declared->serve(exchange);
         std::get<Handler>(route.handler)(exchange);
-    } catch (const std::exception& error) {
-        log::error("http", "request failed", {{"path", exchange->request.target}, {"error", error.what()}});
-        exchange->fail(500, "internal error");
-    }
+    });
 }
 
 // What this agent does by itself is written down before; what it asks of the cluster, when it asks.

@@ -11,11 +11,14 @@
 #include <boost/beast/http.hpp>
 
 #include "api/server/deadline.h"
+#include "api/server/failures.h"
 #include "api/server/message.h"
+#include "api/server/request_body.h"
 #include "api/server/router.h"
 #include "api/server/services.h"
 #include "api/server/tls_handshake.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/log.h"
 #include "base/strings.h"
 
@@ -103,7 +106,8 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
     const std::string refusal_;
     std::function<void()> on_end_;
     beast::flat_buffer buffer_;
-    std::optional<http::request_parser<RequestBody>> parser_;
+    std::optional<drover::http::MessageParser<true>> parser_;
+    std::shared_ptr<UniqueFd> body_file_;
     std::shared_ptr<ports::CancelToken> cancel_;  // of the exchange being answered
     bool waiting_ = false;                        // for something to read
     bool idle_ = false;                           // between two requests
@@ -221,8 +225,7 @@ void Session::begin_tls() {
 void Session::read_request() {
     if (closed_) return;
     streaming_ = false;
-    parser_.emplace();
-    parser_->header_limit(static_cast<uint32_t>(kHeaderBytesMax));
+    parser_.emplace(kHeaderBytesMax);
     parser_->body_limit(kBodyFileBytesMax);  // until read_body() knows what it is for
     // Not from here: of many that came at once, each would be answered inside the one before.
     if (buffer_.size() > 0) return post([self = shared_from_this()] { self->read_header(); });
@@ -270,7 +273,8 @@ void Session::read_header() {
 
 void Session::head_failed(error_code error) {
     if (error == http::error::header_limit || error == http::error::buffer_overflow)
-        return refuse(431, "Request Header Fields Too Large");
+        return refuse(431,
+                      fmt::format("Request Header Fields Too Large: the limit is {} bytes", kHeaderBytesMax));
     if (error == http::error::body_limit) return refuse(413, "http: request body too large");
     const bool peer_gone = error == http::error::end_of_stream ||
                            error.category() != make_error_code(http::error::bad_method).category();
@@ -281,13 +285,13 @@ void Session::head_failed(error_code error) {
 void Session::read_body() {
     if (closed_) return;
     if (parser_->is_done()) return on_request();  // there is none
-    auto& message = parser_->get();
+    const auto& message = parser_->message;
     auto length = parser_->content_length();
-    if (!services_.options.handler &&
-        takes_file(std::string(message.method_string()), std::string(message.target()))) {
+    if (!services_.options.handler && takes_file(message.method, message.target)) {
         auto file = make_body_file(services_.options.upload_dir);
         if (!file) return refuse(500, file.error().message());
-        message.body().file = std::make_shared<UniqueFd>(std::move(*file));
+        body_file_ = std::make_shared<UniqueFd>(std::move(*file));
+        parser_->body_fd = body_file_->get();
     } else {
         if (length && *length > services_.options.limits.body_bytes_max)
             return refuse(413, "http: request body too large");
@@ -301,8 +305,8 @@ void Session::read_body() {
             if (!read_error) return self->on_request();
             if (read_error == http::error::body_limit)
                 return self->refuse(413, "http: request body too large");
-            if (const auto& why = self->parser_->get().body().error; !why.empty())
-                return self->refuse(500, why);
+            if (const auto& written = self->parser_->body_written; !written)
+                return self->refuse(500, "the body cannot be stored: " + written.error().message());
             bool malformed = read_error.category() == make_error_code(http::error::bad_method).category();
             if (malformed && read_error != http::error::end_of_stream &&
                 read_error != http::error::partial_message)
@@ -310,7 +314,7 @@ void Session::read_body() {
             self->end();
         });
     };
-    if (!parser_->is_done() && beast::iequals(message[http::field::expect], "100-continue"))
+    if (to_lower(drover::http::find_header(message.headers, "expect")) == "100-continue")
         return write_now("HTTP/1.1 100 Continue\r\n\r\n", std::move(read));
     read({});
 }
@@ -318,28 +322,27 @@ void Session::read_body() {
 void Session::on_request() {
     if (closed_) return;
     disarm();
-    auto message = parser_->release();
     started_ns_ = mono_now();
     ++services_.requests;
-    keep_alive_ = message.keep_alive();
-    head_only_ = message.method() == http::verb::head;
-    log_method_ = std::string(message.method_string());
-    auto request = to_request(std::move(message));
+    keep_alive_ = parser_->keep_alive();
+    log_method_ = parser_->message.method;
+    head_only_ = log_method_ == "HEAD";
+    auto request = to_request(std::move(parser_->message));
+    request.body_file = std::move(body_file_);
     http10_ = request.http10;
-    log_path_ = request.target;
+    log_path_ = request.target.substr(0, kPathBytesMax);
     request.remote = remote_;
     request.of_task = of_task_;
     auto target = parse_target(request.target, request);
     auto exchange =
         std::make_shared<Exchange>(std::move(request), services_, std::make_shared<Sink>(shared_from_this()));
     cancel_ = exchange->cancel;
+    if (!target) log_refusal(remote_, target.error().message());
     if (!target) return exchange->fail(400, target.error().message());
     if (auto why = check_rate_limit(exchange->request, services_.rate_limiter, started_ns_); !why.empty())
         return exchange->fail(429, why, {{"Retry-After", "1"}});
-    if (const auto& other = services_.options.handler)
-        other(exchange);
-    else
-        dispatch(exchange);
+    const auto& other = services_.options.handler;
+    contain_request(*exchange, [&] { other ? other(exchange) : dispatch(exchange); });
     if (cancel_ == exchange->cancel) wait_for_input();  // not answered yet
 }
 
@@ -349,12 +352,9 @@ void Session::refuse(int status, std::string_view text) {
     keep_alive_ = false;
     http10_ = true;
     log_path_.clear();
-    Response response;
-    response.status = status;
-    response.content_type = "text/plain; charset=utf-8";
-    response.body = std::string(text);
+    log_refusal(remote_, text);
     ++services_.errors;
-    send(std::move(response));
+    send({.status = status, .content_type = "text/plain; charset=utf-8", .body = std::string(text)});
 }
 
 void Session::look_for_end() {
@@ -450,10 +450,11 @@ void Session::hand_over(std::shared_ptr<Upgrade> next) {
     stream_.stop_waiting();
     std::string read_ahead(static_cast<const char*>(buffer_.data().data()), buffer_.size());
     upgrade_ = next;
-    next->start(std::move(stream_), std::move(read_ahead), [self = shared_from_this()] {
+    const auto ended = [self = shared_from_this()] {
         self->upgrade_.reset();
         self->end();
-    });
+    };
+    if (!contain("an HTTP upgrade", [&] { next->start(std::move(stream_), read_ahead, ended); })) end();
 }
 
 void Session::write_now(std::string bytes, std::function<void(error_code)> done) {

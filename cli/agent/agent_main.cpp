@@ -37,6 +37,7 @@
 #include "daemon/tasks_unit.h"
 #include "jobspec/agent_config.h"
 #include "migrate/node/journal.h"
+#include "plugin-sdk/process/crash_handler.h"
 
 namespace drover::cli {
 namespace {
@@ -246,6 +247,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         streams.out(command_help(agent_command()));
         return kExitOk;
     }
+    sdk::install_crash_handler("fatal error: the agent crashed with ");
     AgentSettings settings;
     const char* intro_token = std::getenv("NOMAD_CLIENT_INTRO_TOKEN");
     settings.intro_token = intro_token && *intro_token ? intro_token : flags.intro_token;
@@ -350,6 +352,8 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         streams.line(fmt::format("==> Caught signal: {}", signal_number == SIGINT   ? "interrupt"
                                                           : signal_number == SIGPWR ? "power"
                                                                                     : "terminated"));
+        if (!current.log_file().empty())
+            log::info("agent", "stopping", {{"signal", ::strsignal(signal_number)}});
         if (graceful) streams.line("==> Gracefully shutting down agent...");
         if (ends_node) streams.line("==> Stopping the tasks, plugins and log collection of this node...");
         systemd::notify("STOPPING=1");

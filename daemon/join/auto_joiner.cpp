@@ -6,6 +6,7 @@
 
 #include "base/backoff.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "daemon/join/lookup.h"
@@ -74,7 +75,7 @@ void AutoJoiner::run_retry_join() {
         ever_connected = ever_connected || connected;
         // A server with a leader still has to join once, since the entries may name another region.
         if (connected && (ever_joined || !options_.server)) continue;
-        const auto joined = try_retry_join();
+        const auto joined = contain("server discovery", [&] { return try_retry_join(); });
         if (canceller_->cancelled()) return;
         outcomes.record(joined);
         ever_joined = ever_joined || joined.value_or(0) > 0;
@@ -97,7 +98,7 @@ void AutoJoiner::run_consul() {
             backoff.reset();
             continue;
         }
-        const auto joined = try_consul();
+        const auto joined = contain("server discovery", [&] { return try_consul(); });
         if (!canceller_->cancelled()) outcomes.record(joined);
     }
 }

@@ -2,6 +2,7 @@
 #include "drivers/docker/docker_watch.h"
 
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "drivers/container/container_spec.h"
@@ -57,7 +58,9 @@ void DockerWatch::follow_events() {
         }
         was_down = false;
         lock.unlock();
-        read_events(**stream);
+        if (contain("Docker's event stream", [&] { read_events(**stream); })) continue;
+        lock.lock();
+        changed_.wait_for(lock, std::chrono::nanoseconds(kReconnectNs), [this] { return stopping_; });
     }
 }
 

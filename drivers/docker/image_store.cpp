@@ -7,6 +7,7 @@
 #include <future>
 
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -203,7 +204,9 @@ Status ImageStore::share_pull(const std::string& task_id, const ImageRef& image,
                 waits.unlock();
                 tell(message, annotations);
             };
-            Status result = this->pull(image, config, plugin, tell_beginner, pull->canceller);
+            Status result = contain("an image pull", [&] {
+                return this->pull(image, config, plugin, tell_beginner, pull->canceller);
+            });
             std::lock_guard done(mutex_);
             pull->result = std::move(result);
             pull->changed.notify_all();

@@ -40,7 +40,7 @@ drover_room(NAME sdk_images ROOM drivers DEPS base plugin-sdk SUBS drivers_image
 )
 drover_test(NAME sdk_images SRCS sdk_store_test.cpp LIBS Drover::Images)
 drover_test(NAME image_formats SRCS formats_test.cpp LIBS drover_drivers_images)
-drover_fuzz(NAME image SRCS image_fuzz.cpp LIBS drover_drivers_images SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/image)
+drover_fuzz(NAME image INPUT_KIB 4096 SRCS image_fuzz.cpp LIBS drover_drivers_images SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/image)
 drover_fuzz(NAME image_ref DEPS base
   SRCS
     image_ref.cpp

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 
+#include "base/contain.h"
 #include "base/files.h"
 #include "base/hex.h"
 #include "base/strings.h"
@@ -130,7 +131,9 @@ Downloads::~Downloads() {
 void Downloads::work() {
     for (size_t index = next_++; index < items_.size() && status(); index = next_++) {
         const Item& item = items_[index];
-        Status done = BlobDownload(registry_, transfer_, item, received_).run().context(item.label);
+        Status done = contain("a download", [&] {
+                          return BlobDownload(registry_, transfer_, item, received_).run();
+                      }).context(item.label);
         const std::lock_guard lock(mutex_);
         if (done) verified_.insert(item.blob.digest);
         if (status_) status_ = std::move(done);

@@ -135,6 +135,9 @@ std::optional<std::vector<std::string>> parse_index(std::string_view text) {
 
 Result<Manifest> parse_manifest(std::string_view text) {
     const auto document = try_parse_json(text);
+    if (document.is_discarded())
+        return make_error(Code::InvalidArgument,
+                          "manifest: the JSON is invalid, or has too many levels or elements");
     const auto* version = member_at(document, "schemaVersion");
     if (!version || *version != 2)
         return make_error(Code::InvalidArgument,

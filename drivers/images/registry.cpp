@@ -86,9 +86,10 @@ Result<std::string> Registry::get_manifest(const std::string& version, http::Hea
     if (!text) return connection_error(text.error());
     transfer_.note_activity();
     if (!trim(*text).starts_with('{'))  // a proxy's maintenance page, for example
-        return connection_error(make_error(Code::Unavailable,
-                                           "the response is not a manifest, but of type {:?}",
-                                           reply->header("content-type").substr(0, 100)));
+        return connection_error(make_error(
+            Code::Unavailable,
+            "the response is not a manifest: expected a JSON object, found other content of type {:?}",
+            reply->header("content-type").substr(0, 100)));
     if (const auto expected = parse_digest(version))
         DROVER_CHECK(verify_digest(sha256_hex(*text), *expected).context("manifest"));
     return text;

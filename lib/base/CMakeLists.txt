@@ -3,6 +3,7 @@ drover_room(NAME base LIBS drover_fmt
   SRCS
     clock.cpp
     code_pages.cpp
+    contain.cpp
     directory.cpp
     disk_usage.cpp
     files.cpp
@@ -13,6 +14,7 @@ drover_room(NAME base LIBS drover_fmt
     ip_address.cpp
     isolation_rules.cpp
     json.cpp
+    json_shape.cpp
     launch.cpp
     log.cpp
     process_exit.cpp
@@ -34,6 +36,7 @@ drover_test(NAME base DEPS base
     backoff_test.cpp
     clock_test.cpp
     code_pages_test.cpp
+    contain_test.cpp
     directory_test.cpp
     disk_usage_test.cpp
     files_test.cpp
@@ -41,6 +44,7 @@ drover_test(NAME base DEPS base
     host_port_test.cpp
     interfaces_test.cpp
     ip_address_test.cpp
+    json_shape_test.cpp
     json_test.cpp
     launch_test.cpp
     log_test.cpp

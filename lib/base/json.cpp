@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/json.h"
 
+#include "base/json_shape.h"
+
 namespace drover {
 
 nlohmann::json try_parse_json(std::string_view text) {
@@ -8,10 +10,13 @@ nlohmann::json try_parse_json(std::string_view text) {
 }
 
 nlohmann::json try_parse_json(std::string_view text, const nlohmann::json::parser_callback_t& keep) {
+    if (!within_json_limits(text)) return nlohmann::json::value_t::discarded;
     return nlohmann::json::parse(text, keep, /*allow_exceptions=*/false);
 }
 
 nlohmann::json parse_json_or_throw(std::string_view text) {
+    if (!within_json_limits(text))
+        throw nlohmann::json::other_error::create(0, "the JSON has too many levels or elements", nullptr);
     return nlohmann::json::parse(text);
 }
 

@@ -3,6 +3,7 @@
 
 #include <strings.h>
 #include <unistd.h>
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <ctime>
@@ -12,6 +13,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/clock.h"
+#include "base/crash_log.h"
 #include "base/escape.h"
 #include "base/log_filter.h"
 #include "base/log_lines.h"
@@ -55,6 +57,7 @@ State& state() {
     return *instance;
 }
 std::atomic<int> g_level{static_cast<int>(Level::Info)};
+std::atomic<bool> g_has_file{false};
 
 void State::update_level() {
     int lowest = static_cast<int>(options.level);
@@ -155,6 +158,7 @@ void configure(const Options& options) {
     s.options = options;
     s.file = RotatingFile({options.file, options.rotate_bytes, options.rotate_ns, options.archives_max});
     if (!options.file.empty()) static_cast<void>(s.file.open());
+    g_has_file = !options.file.empty();
     s.journal = sys::is_journal(options.fd);
     s.update_level();
 }
@@ -201,6 +205,34 @@ void write(Level level, std::string_view component, std::string_view message, Fi
     ssize_t ignored = ::write(s.file ? s.file.fd() : s.options.fd, line.data(), line.size());
     (void)ignored;
     s.file.wrote(line.size());
+}
+
+void write_crash_line(std::string_view text) {
+    if (!g_has_file) return;
+    const State& s = state();
+    // Leaves only characters that need no escaping in JSON.
+    char plain[1024];
+    text = text.substr(0, sizeof plain);
+    std::transform(text.begin(), text.end(), plain, [](char c) {
+        return c == '"' ? '\'' : c >= ' ' && c <= '~' && c != '\\' ? c : '?';
+    });
+    text = {plain, text.size()};
+    // gmtime_r() takes a lock.
+    const int64_t now = unix_now(), us = now % kSecond / kMicrosecond;
+    const std::chrono::year_month_day date{std::chrono::sys_days(std::chrono::days(now / (24 * kHour)))};
+    char time[32] = {};
+    fmt::format_to_n(time, sizeof time - 1, "{}-{:02}-{:02}T{:02}:{:02}:{:02}", static_cast<int>(date.year()),
+                     static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()), now / kHour % 24,
+                     now / kMinute % 60, now / kSecond % 60);
+    char line[sizeof plain + 128];
+    constexpr std::string_view kJson =
+        R"({{"@level":"error","@message":"{}","@module":"","@timestamp":"{}.{:06}Z"}})";
+    char* end =
+        s.options.format == Format::Json
+            ? fmt::format_to_n(line, sizeof line - 1, kJson, text, time, us).out
+            : fmt::format_to_n(line, sizeof line - 1, "{}.{:03}Z [ERROR] {}", time, us / 1000, text).out;
+    *end++ = '\n';
+    static_cast<void>(!::write(s.file.fd(), line, static_cast<size_t>(end - line)));
 }
 
 int add_tap(Level level, std::function<void(Level, std::string_view)> tap, LineStyle style) {

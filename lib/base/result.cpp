@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "base/crash_log.h"
 #include "base/strings.h"
 
 namespace drover {
@@ -107,6 +108,7 @@ Error Error::from_errno(std::string_view what, int number) {
 }
 
 void abort_with(std::string_view what, const char* file, int line) {
+    log::write_crash_line(fmt::format("{} ({}:{})", what, file, line));
     fmt::print(stderr, "drover: {} ({}:{})\n", what, file, line);
     std::abort();
 }

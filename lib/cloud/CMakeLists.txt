@@ -23,4 +23,4 @@ drover_test(NAME cloud DEPS cloud http_testing jwt
     discover_test.cpp
     failures_test.cpp
 )
-drover_fuzz(NAME cloud SRCS cloud_fuzz.cpp DEPS cloud)
+drover_fuzz(NAME cloud INPUT_KIB 32768 SRCS cloud_fuzz.cpp DEPS cloud)

@@ -40,4 +40,4 @@ drover_test(NAME http DEPS http_testing
     url_test.cpp
     vault_test.cpp
 )
-drover_fuzz(NAME http SRCS http_fuzz.cpp DEPS http SEEDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz_seeds)
+drover_fuzz(NAME http INPUT_KIB 256 SRCS http_fuzz.cpp DEPS http SEEDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz_seeds)

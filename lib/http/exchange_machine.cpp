@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/strings.h"
 
 namespace drover::http {
@@ -46,7 +47,7 @@ ExchangeMachine::ExchangeMachine(std::shared_ptr<ClientState> client, Request re
 Step ExchangeMachine::advance() {
     while (state_ != State::Done) {
         if (is_cancelled()) return cancelled();
-        auto wait = step();
+        auto wait = contain("an outgoing HTTP request", [&] { return step(); });
         if (!wait && is_cancelled()) return cancelled();
         if (!wait && should_retry()) {
             state_ = State::Begin;

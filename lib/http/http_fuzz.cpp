@@ -59,6 +59,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     } else if (text.size() < kHeadBytesMax) {
         // Within the header size limit, the result must not depend on how the input is split into reads.
         DROVER_ASSERT(read(text, 7) == read(text, 4096));
+    } else {
+        static_cast<void>(read(text, 4096));
     }
     return 0;
 }

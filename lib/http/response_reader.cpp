@@ -2,11 +2,10 @@
 #include "http/response_reader.h"
 
 #include <boost/beast/core/flat_buffer.hpp>
-#include <boost/beast/http/buffer_body.hpp>
-#include <boost/beast/http/parser.hpp>
 
 #include "base/strings.h"
 #include "http/limits.h"
+#include "http/message_parser.h"
 
 namespace drover::http {
 namespace {
@@ -16,10 +15,8 @@ using boost::system::error_code;
 
 constexpr size_t kHeadPieceBytes = 8u << 10;  // enough for most responses
 constexpr size_t kPieceBytes = 64u << 10;
-
-std::string text_of(boost::beast::string_view text) {
-    return {text.data(), text.size()};
-}
+// An endless series would occupy the reading thread, which checks its deadline only when it must wait.
+constexpr int kInterimResponsesMax = 1000;
 
 Error malformed(const error_code& error) {
     std::string what = error.message();
@@ -29,7 +26,7 @@ Error malformed(const error_code& error) {
 }
 
 bool is_error(const error_code& error) {
-    return error && error != beast_http::error::need_more && error != beast_http::error::need_buffer;
+    return error && error != beast_http::error::need_more;
 }
 
 }  // namespace
@@ -41,14 +38,13 @@ std::string_view find_header(const Headers& headers, std::string_view name) {
 }
 
 struct ResponseReader::Impl {
-    std::optional<beast_http::response_parser<beast_http::buffer_body>> parser;
+    std::optional<MessageParser<false>> parser;
     boost::beast::flat_buffer input;
     bool without_body = false;
+    int interim_responses = 0;
 
     void renew() {
-        parser.emplace();
-        parser->header_limit(kHeadBytesMax);
-        parser->body_limit(boost::none);
+        parser.emplace(kHeadBytesMax);
         parser->skip(without_body);
     }
     // Feeds the buffered input to the parser once.
@@ -67,6 +63,7 @@ ResponseReader& ResponseReader::operator=(ResponseReader&&) noexcept = default;
 void ResponseReader::begin(std::string_view method) {
     impl_->without_body = method == "HEAD" || method == "CONNECT";
     impl_->renew();
+    impl_->interim_responses = 0;
     status_ = 0;
     headers_.clear();
 }
@@ -93,18 +90,20 @@ Result<bool> ResponseReader::read_head() {
             if (error) return false;
             continue;  // the parser consumed only the status line
         }
-        const int status = static_cast<int>(parser->get().result_int());
+        const int status = parser->message.status;
         if (status >= 100 && status < 200 && status != 101) {
+            if (++impl_->interim_responses > kInterimResponsesMax)
+                return make_error(Code::Unavailable,
+                                  "malformed HTTP response: more than {} interim responses",
+                                  kInterimResponsesMax);
             impl_->renew();
             continue;
         }
         status_ = status;
-        for (const auto& field : parser->get().base()) {
-            if (headers_.size() == kHeadersMax)
-                return make_error(Code::Unavailable, "malformed HTTP response: it has more than {} headers",
-                                  kHeadersMax);
-            headers_.emplace_back(text_of(field.name_string()), text_of(field.value()));
-        }
+        headers_ = std::move(parser->message.headers);
+        if (headers_.size() > kHeadersMax)
+            return make_error(Code::Unavailable, "malformed HTTP response: it has more than {} headers",
+                              kHeadersMax);
         parser->eager(true);
         return true;
     }
@@ -114,14 +113,9 @@ Result<bool> ResponseReader::read_head() {
 Result<std::string> ResponseReader::read_body() {
     auto& parser = *impl_->parser;
     if (parser.is_done() || impl_->input.size() == 0) return std::string();
-    std::string piece(std::min(impl_->input.size(), kPieceBytes), '\0');
-    auto& body = parser.get().body();
-    body.data = piece.data();
-    body.size = piece.size();
-    body.more = true;
     const error_code error = impl_->parse();
     if (is_error(error)) return malformed(error);
-    piece.resize(piece.size() - body.size);
+    std::string piece = std::exchange(parser.message.body, {});
     // Unconsumed input is an incomplete chunk header or trailer.
     if (piece.empty() && impl_->input.size() > kHeadBytesMax)
         return make_error(Code::Unavailable, "malformed HTTP response: a chunk header exceeds {} bytes",

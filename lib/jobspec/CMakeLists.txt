@@ -23,7 +23,7 @@ drover_test(NAME jobspec PCH FULL LABEL golden DEPS jobspec model hcl base
     ${CMAKE_SOURCE_DIR}/tests/support/json_diff.cpp
     jobspec_test.cpp
 )
-drover_fuzz(NAME jobspec PCH FULL SRCS job_fuzz.cpp DEPS jobspec model hcl
+drover_fuzz(NAME jobspec INPUT_KIB 16384 PCH FULL SRCS job_fuzz.cpp DEPS jobspec model hcl
   SEEDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz_seeds ${CMAKE_SOURCE_DIR}/tests/golden/nomad/job_output)
 drover_test(NAME agent_config PCH FULL LABEL golden DEPS jobspec model hcl base
   SRCS

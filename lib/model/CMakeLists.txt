@@ -85,6 +85,6 @@ drover_test(NAME model_reflection PCH FULL LABEL golden DEPS model_reflection
     model_test.cpp
     readable_test.cpp
 )
-drover_fuzz(NAME model_json PCH FULL SRCS json/json_fuzz.cpp DEPS model SEEDS ${CMAKE_SOURCE_DIR}/tests/golden/nomad/api)
-drover_fuzz(NAME model_filter PCH FULL SRCS filter_fuzz.cpp DEPS model)
-drover_fuzz(NAME model_cron PCH FULL SRCS cron_fuzz.cpp DEPS model)
+drover_fuzz(NAME model_json INPUT_KIB 32768 PCH FULL SRCS json/json_fuzz.cpp DEPS model SEEDS ${CMAKE_SOURCE_DIR}/tests/golden/nomad/api)
+drover_fuzz(NAME model_filter INPUT_KIB 64 PCH FULL SRCS filter_fuzz.cpp DEPS model)
+drover_fuzz(NAME model_cron INPUT_KIB 256 PCH FULL SRCS cron_fuzz.cpp DEPS model)

@@ -47,4 +47,4 @@ drover_test(NAME template_golden LABEL golden DEPS template base
     reference_test.cpp
 )
 drover_test(NAME template SRCS hostile_test.cpp DEPS template base)
-drover_fuzz(NAME template SRCS fuzz.cpp DEPS template base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/template)
+drover_fuzz(NAME template INPUT_KIB 16384 SRCS fuzz.cpp DEPS template base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/template)

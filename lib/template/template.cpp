@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 
 #include "base/clock.h"
+#include "base/contain.h"
 #include "template/budget.h"
 #include "template/limits.h"
 #include "template/parser.h"
@@ -16,6 +17,17 @@ constexpr Function kDenied{"", "v*", [](Call&) -> Value { throw Failure{"functio
 bool is_denied(const std::vector<std::string>& patterns, std::string_view name) {
     return std::any_of(patterns.begin(), patterns.end(), [&](const std::string& pattern) {
         return ::fnmatch(pattern.c_str(), std::string(name).c_str(), 0) == 0;
+    });
+}
+
+template <class Function>
+auto catch_failures(const Function& function) {
+    return contain("a template", [&]() -> Result<decltype(function())> {
+        try {
+            return function();
+        } catch (const Failure& failure) {
+            return Error(Code::InvalidArgument, failure.message);
+        }
     });
 }
 
@@ -36,30 +48,26 @@ Result<Template> Template::parse(std::string text, const Options& options,
                 if (function.name == name) return is_denied(options.denied, name) ? &kDenied : &function;
         return nullptr;
     };
-    try {
+    return catch_failures([&] {
         Template out;
         out.syntax_ = templates::parse(std::move(text), options.open, options.close, find);
         out.missing_key_ = options.missing_key;
         out.cpu_ns_max_ = options.cpu_ns_max;
         return out;
-    } catch (const Failure& failure) {
-        return Error(Code::InvalidArgument, failure.message);
-    }
+    });
 }
 
 Result<Rendering> Template::render(Sources* sources, const Value& data) const {
     const BudgetScope budget(cpu_ns_max_);
     Run run{
         .sources = sources, .dependencies = {}, .missing = {}, .data = data, .scratch = {}, .execute = {}};
-    try {
+    return catch_failures([&] {
         Rendering out;
         out.text = evaluate(*syntax_, data, missing_key_, run);
         out.missing.assign(run.missing.begin(), run.missing.end());
         out.dependencies = std::move(run.dependencies);
         return out;
-    } catch (const Failure& failure) {
-        return Error(Code::InvalidArgument, failure.message);
-    }
+    });
 }
 
 }  // namespace drover::templates

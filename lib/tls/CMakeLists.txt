@@ -12,7 +12,7 @@ drover_room(NAME tls DEPS base LIBS drover_grpc
     protocol.cpp
     renewal.cpp
 )
-drover_fuzz(NAME enrollment SRCS enrollment_fuzz.cpp DEPS tls base)
+drover_fuzz(NAME enrollment INPUT_KIB 64 SRCS enrollment_fuzz.cpp DEPS tls base)
 drover_test(NAME tls DEPS tls
   SRCS
     identity_test.cpp

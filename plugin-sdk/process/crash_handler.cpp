@@ -4,10 +4,8 @@
 #include "plugin-sdk/process/crash_handler.h"
 
 #include <absl/debugging/symbolize.h>
-#include <cxxabi.h>
 #include <dlfcn.h>
 #include <link.h>
-#include <sys/mman.h>
 #include <ucontext.h>
 #include <unistd.h>
 #include <unwind.h>
@@ -16,44 +14,23 @@
 #include <atomic>
 #include <cstdlib>
 #include <exception>
-#include <memory>
 
+#include "base/contain.h"
+#include "base/crash_log.h"
 #include "base/result.h"
 #include "plugin-sdk/process/crash_format.h"
 
 namespace drover::sdk {
 namespace {
 
-constexpr size_t kSignalStackBytes = 256 << 10;  // uses no memory until a signal is handled on it
-constexpr size_t kExceptionBytesMax = 2000;      // gRPC's default limit for a status is 8 KiB after escaping
 constexpr int kPrintedFramesMax = 32;
 constexpr int kUnwoundFramesMax = 1 << 20;
 constexpr unsigned kReportSecondsMax = 10;
 
-pid_t g_plugin_pid = 0;  // 0 until the handler is installed
+pid_t g_pid = 0;  // 0 until the handler is installed
+std::string_view g_heading;
 thread_local const CallScope::Call* t_call = nullptr;
 thread_local const char* t_uncaught = nullptr;
-
-class SignalStack {
- public:
-    SignalStack() {
-        stack_t stack{};
-        if (::sigaltstack(nullptr, &stack) != 0 || !(stack.ss_flags & SS_DISABLE)) return;
-        memory_ = ::mmap(nullptr, kSignalStackBytes, PROT_READ | PROT_WRITE,
-                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
-        if (memory_ == MAP_FAILED) return;
-        stack = {.ss_sp = memory_, .ss_flags = 0, .ss_size = kSignalStackBytes};
-        ::sigaltstack(&stack, nullptr);
-    }
-    ~SignalStack() {
-        if (memory_ == MAP_FAILED) return;
-        const stack_t none{.ss_sp = nullptr, .ss_flags = SS_DISABLE, .ss_size = 0};
-        if (::sigaltstack(&none, nullptr) == 0) ::munmap(memory_, kSignalStackBytes);
-    }
-
- private:
-    void* memory_ = MAP_FAILED;
-};
 
 // Uses one write, so that other threads' output cannot split the line.
 template <class... Args>
@@ -61,6 +38,7 @@ void report_line(fmt::format_string<Args...> format, Args&&... args) {
     char line[1024];
     char* end = fmt::format_to_n(line, sizeof line - 1, format, std::forward<Args>(args)...).out;
     std::replace(line, end, '\n', ' ');
+    if (end != line) log::write_crash_line({line, end});
     *end++ = '\n';
     static_cast<void>(!::write(STDERR_FILENO, line, static_cast<size_t>(end - line)));
 }
@@ -122,7 +100,7 @@ void report_crash(int signal, mcontext_t& cpu) {
     ::alarm(kReportSecondsMax);
 
     report_line("");  // ends any unfinished line
-    report_line("{}{}", crash_format::kSignal, crash_format::signal_name(signal));
+    report_line("{}{}", g_heading, crash_format::signal_name(signal));
     if (t_call) report_line("{}{}", crash_format::kCall, t_call->name);
     if (t_call && !t_call->task_id.empty()) report_line("{}{}", crash_format::kTask, t_call->task_id);
     if (t_uncaught) report_line("{}{}", crash_format::kException, t_uncaught);
@@ -134,8 +112,8 @@ void report_crash(int signal, mcontext_t& cpu) {
 }
 
 void on_fatal_signal(int signal, siginfo_t*, void* context) {
-    // A forked child inherits this handler, but its crash is not the plugin's.
-    if (::getpid() == g_plugin_pid) report_crash(signal, static_cast<ucontext_t*>(context)->uc_mcontext);
+    // A forked child inherits this handler, but its crash is not this process's.
+    if (::getpid() == g_pid) report_crash(signal, static_cast<ucontext_t*>(context)->uc_mcontext);
     ::signal(signal, SIG_DFL);
     ::raise(signal);  // delivered when the handler returns
 }
@@ -152,9 +130,10 @@ void on_fatal_signal(int signal, siginfo_t*, void* context) {
 
 }  // namespace
 
-void install_crash_handler() {
-    if (g_plugin_pid != 0) return;
-    g_plugin_pid = ::getpid();
+void install_crash_handler(std::string_view heading) {
+    if (g_pid != 0) return;
+    g_pid = ::getpid();
+    g_heading = heading;
     struct sigaction action {};
     action.sa_sigaction = on_fatal_signal;
     action.sa_flags = SA_SIGINFO | SA_ONSTACK;
@@ -168,32 +147,9 @@ void install_crash_handler() {
     std::set_terminate(on_terminate);
 }
 
-std::string describe_current_exception() {
-    if (!std::current_exception()) return "an exception of another language";
-    const char* mangled = abi::__cxa_current_exception_type()->name();
-    const std::unique_ptr<char, void (*)(void*)> type(abi::__cxa_demangle(mangled, nullptr, nullptr, nullptr),
-                                                      std::free);
-    const std::string name = type ? type.get() : mangled;
-    std::string text;
-    try {
-        throw;
-    } catch (const std::exception& exception) {
-        text = name + ": " + exception.what();
-    } catch (const Error& error) {
-        text = name + ": " + error.message();
-    } catch (const std::string& message) {
-        text = "a string: " + message;
-    } catch (const char* message) {
-        text = fmt::format("a string: {}", message ? message : "");
-    } catch (...) {
-        text = "an exception of type " + name;
-    }
-    return text.substr(0, kExceptionBytesMax);
-}
-
 CallScope::CallScope(Call call) : call_(call) {
-    if (t_call || g_plugin_pid == 0) return;
-    thread_local const SignalStack stack;
+    if (t_call || g_pid == 0) return;
+    ensure_signal_stack();
     t_call = &call_;
 }
 

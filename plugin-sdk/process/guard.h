@@ -5,6 +5,7 @@
 
 #include <string_view>
 
+#include "base/contain.h"
 #include "base/result.h"
 #include "plugin-sdk/process/crash_handler.h"
 

@@ -19,6 +19,7 @@
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "plugin-sdk/process/crash_format.h"
 #include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/server/device_service.h"
 #include "plugin-sdk/server/driver_service.h"
@@ -162,7 +163,7 @@ int serve_plugin(const Plugin& plugin) {
 }  // namespace
 
 int detail::run_main(const std::function<int()>& body) {
-    install_crash_handler();
+    install_crash_handler(crash_format::kSignal);
     const auto status = guarded("the main thread", "", [&]() -> Result<int> { return body(); });
     if (!status) fmt::print(stderr, "[ERROR] the plugin cannot start: {}\n", status.error().message());
     return status.value_or(1);

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/rpc/endpoints.h"
 
+#include <atomic>
 #include <optional>
 
 #include "base/clock.h"
+#include "base/contain.h"
 #include "model/server_fields.h"
 #include "proto/cluster/policy.pb.h"
 
@@ -30,6 +32,15 @@ std::shared_ptr<const Endpoints::Message> without_server_fields(
     copy->CopyFrom(*request);
     model::clear_server_fields(*copy);
     return copy;
+}
+
+// Ignores all calls but the first. A handler that throws may already have responded, or arranged to.
+Endpoints::Done only_once(Endpoints::Done done) {
+    const auto state =
+        std::make_shared<std::pair<std::atomic<bool>, Endpoints::Done>>(false, std::move(done));
+    return [state](Result<std::unique_ptr<Endpoints::Message>> result) {
+        if (!state->first.exchange(true)) state->second(std::move(result));
+    };
 }
 
 }  // namespace
@@ -118,13 +129,14 @@ void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shar
         request = without_server_fields(method, std::move(request));
         const bool here =
             !writer->second.pool || (writer->second.at_once && request->ByteSizeLong() <= kFewBytes);
-        if (here) return writer->second.act(std::move(request), std::move(done));
-        auto shared = std::make_shared<Done>(std::move(done));
-        const bool taken = writer->second.pool->post([act = &writer->second.act, request, shared] {
-            (*act)(request,
-                   [shared](Result<std::unique_ptr<Message>> result) { (*shared)(std::move(result)); });
-        });
-        if (!taken) (*shared)(Error(Code::Cancelled, "the server is shutting down"));
+        const Done respond = only_once(std::move(done));
+        auto act = [&method, handler = &writer->second.act, request, respond] {
+            if (auto status = contain(method.full_name(), [&] { (*handler)(request, respond); }); !status)
+                respond(std::move(status).error());
+        };
+        if (here) return act();
+        if (!writer->second.pool->post(std::move(act)))
+            respond(Error(Code::Cancelled, "the server is shutting down"));
         return;
     }
     auto reader = readers_.find(&method);
@@ -215,7 +227,9 @@ void Endpoints::run(const std::shared_ptr<Waiting>& w) {
         const bool unmoved = !over && !tables.empty() && index_of(*state, tables) <= w->min_index;
         static const State kNothing;
         auto response = w->reader->make(*w->request);
-        auto index = w->reader->answer(*w->request, unmoved ? kNothing : *state, *response);
+        auto index = contain(w->request->GetDescriptor()->full_name(), [&] {
+            return w->reader->answer(*w->request, unmoved ? kNothing : *state, *response);
+        });
         if (!index) return finish(w, std::move(index).error());
         *index = std::max(*index, state->restored);  // a restore can return any row to an older index
         if (over || *index > w->min_index) {

@@ -3,6 +3,7 @@
 
 #include "base/backoff.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/home.pb.h"
 #include "proto/cluster/policy.pb.h"
@@ -243,7 +244,8 @@ Status RpcRouter::authorize(const PendingCall& rpc) const {
 }
 
 void RpcRouter::serve(const CallPtr& rpc) {
-    if (auto allowed = authorize(*rpc); !allowed) return rpc->done(std::move(allowed).error());
+    if (auto allowed = contain("authorization", [&] { return authorize(*rpc); }); !allowed)
+        return rpc->done(std::move(allowed).error());
     if (replay_response(rpc)) return;
     if (auto allowed = check_hold(*replica_.store.snapshot(), rpc->method, *rpc->request); !allowed)
         return rpc->done(std::move(allowed).error());

@@ -19,3 +19,4 @@ drover_test(NAME server PCH SERVER DEPS server-lite simulation jobspec
     server_test.cpp
     server_variables_test.cpp
 )
+drover_test(NAME generated_requests LABEL sim PCH SERVER DEPS server-lite simulation jobspec SRCS generated_requests_test.cpp)

@@ -13,6 +13,7 @@
 #include "agent/network/alloc_network.h"
 #include "agent/task/env.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/log.h"
 #include "model/status.h"
 #include "model/validate.h"
@@ -188,7 +189,7 @@ void NetworkHook::intend(std::shared_ptr<const model::Allocation> alloc, const s
         self.create(creator, hostname, 1, done);
     });
     deps_.networks.post([networks = &deps_.networks, alloc = std::move(alloc), creator, stored]() mutable {
-        stored(networks->intend(*alloc, creator));
+        stored(contain("network setup", [&] { return networks->intend(*alloc, creator); }));
     });
 }
 
@@ -220,7 +221,7 @@ void NetworkHook::set_up(std::optional<sdk::NetworkIsolation> made, Done done) {
         done({});
     });
     deps_.networks.post([networks = &deps_.networks, alloc = control_.alloc(), made, on_result]() mutable {
-        on_result(networks->set_up(*alloc, std::move(made)));
+        on_result(contain("network setup", [&] { return networks->set_up(*alloc, std::move(made)); }));
     });
 }
 
@@ -238,7 +239,8 @@ std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control, const Ne
 void remove_alloc_network(const AllocNetworks& networks, DriverLookup find_driver,
                           const std::string& alloc_id, std::function<void(Status)> done) {
     networks.post([&networks, find_driver = std::move(find_driver), alloc_id, done = std::move(done)] {
-        if (auto detached = networks.detach(alloc_id); !detached) return done(std::move(detached));
+        if (auto detached = contain("network teardown", [&] { return networks.detach(alloc_id); }); !detached)
+            return done(std::move(detached));
         auto network = networks.made_by_driver(alloc_id);
         auto driver = network ? find_driver(network->driver) : make_error(Code::NotFound, "made here");
         // No driver to call: the agent created the network, or the driver was uninstalled.

@@ -12,6 +12,7 @@
 #include "agent/task/hooks/task_sources.h"
 #include "agent/templates/dependency_watcher.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/strings.h"
 #include "model/json/json.h"
 #include "oneshot/plugins.h"
@@ -200,7 +201,8 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
                             if (!*finished) self.fetched(number, std::move(got));
                         });
         plugin_calls_.run([call, path = interpolate(block.path(), env), on_result]() mutable {
-            if (!call.given_up()) on_result(oneshot::fetch_secret(call, path));
+            if (!call.given_up())
+                on_result(contain("a secret plugin call", [&] { return oneshot::fetch_secret(call, path); }));
         });
     }
 

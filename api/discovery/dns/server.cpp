@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 
 #include <atomic>
+#include <mutex>
 
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ip/udp.hpp>
@@ -12,8 +13,11 @@
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>
 
+#include "api/discovery/dns/message.h"
 #include "api/discovery/limits.h"
+#include "base/contain.h"
 #include "base/log.h"
+#include "base/throttled_log.h"
 
 namespace drover::discovery::dns {
 namespace {
@@ -27,6 +31,22 @@ using boost::system::error_code;
 struct Shared {
     Server::Answer answer;
     std::atomic<size_t> connections{0};
+    std::mutex mutex;  // guards `warnings`
+    ThrottledLog warnings{"discovery"};
+
+    void warn(std::string_view reason, const asio::ip::address& from) {
+        const std::lock_guard lock(mutex);
+        warnings.warn(reason, from.to_string());
+    }
+
+    // Returns the response, or "" if the query gets none.
+    std::string respond(std::string_view query, Transport transport, const asio::ip::address& from) {
+        constexpr size_t kRcodeByte = 3;
+        std::string response = contain("a DNS query", [&] { return answer(query, transport); }).value_or("");
+        if (response.size() <= kRcodeByte || static_cast<Rcode>(response[kRcodeByte] & 0xf) == Rcode::FormErr)
+            warn("malformed DNS query", from);
+        return response;
+    }
 };
 
 // A TCP connection. Handles length-prefixed queries one at a time.
@@ -60,7 +80,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
                          });
     }
     void write() {
-        const auto answer = shared_->answer(question_, Transport::Tcp);
+        error_code gone;
+        const auto answer =
+            shared_->respond(question_, Transport::Tcp, socket_.remote_endpoint(gone).address());
         if (answer.empty()) return close();
         out_ = {static_cast<char>(answer.size() >> 8 & 0xff), static_cast<char>(answer.size() & 0xff)};
         out_ += answer;
@@ -161,20 +183,24 @@ void Server::Impl::wait_for_packets() {
 
 // Handles one packet, and returns false if none is waiting. Send errors are ignored.
 bool Server::Impl::answer_packet() {
-    sockaddr_storage peer{};
+    udp::endpoint peer;
     alignas(cmsghdr) std::array<char, 256> control{};
     iovec bytes{packet_.data(), packet_.size()};
     msghdr message{};
-    message.msg_name = &peer;
-    message.msg_namelen = sizeof peer;
+    message.msg_name = peer.data();
+    message.msg_namelen = static_cast<socklen_t>(peer.capacity());
     message.msg_iov = &bytes;
     message.msg_iovlen = 1;
     message.msg_control = control.data();
     message.msg_controllen = control.size();
     const auto size = ::recvmsg(udp_.native_handle(), &message, MSG_DONTWAIT);
     if (size < 0) return errno != EAGAIN && errno != EWOULDBLOCK;
-    if ((message.msg_flags & MSG_TRUNC) != 0) return true;
-    auto answer = shared_->answer({packet_.data(), static_cast<size_t>(size)}, Transport::Udp);
+    if ((message.msg_flags & MSG_TRUNC) != 0) {
+        shared_->warn(fmt::format("the DNS query exceeds {} bytes", packet_.size()), peer.address());
+        return true;
+    }
+    auto answer =
+        shared_->respond({packet_.data(), static_cast<size_t>(size)}, Transport::Udp, peer.address());
     if (answer.empty()) return true;
     // Reuse the query's packet info to set the source address, but let the kernel choose the interface.
     for (auto* part = CMSG_FIRSTHDR(&message); part != nullptr; part = CMSG_NXTHDR(&message, part)) {

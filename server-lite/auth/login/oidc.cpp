@@ -2,6 +2,7 @@
 #include "server-lite/auth/login/oidc.h"
 
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/json.h"
 #include "base/strings.h"
 #include "crypto/digest.h"
@@ -123,8 +124,10 @@ struct OidcCompletion : std::enable_shared_from_this<OidcCompletion> {
 
     // Moves a step that blocks to the provider pool, since callbacks may run on an RPC thread.
     void on_pool(void (OidcCompletion::*step)(int64_t deadline)) {
-        auto posted =
-            providers.post([self = shared_from_this(), step](int64_t deadline) { (*self.*step)(deadline); });
+        auto posted = providers.post([self = shared_from_this(), step](int64_t deadline) {
+            if (auto status = contain("an OIDC login", [&] { (*self.*step)(deadline); }); !status)
+                self->done(std::move(status).error());
+        });
         if (!posted) done(std::move(posted).error());
     }
 

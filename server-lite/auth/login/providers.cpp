@@ -2,6 +2,7 @@
 #include "server-lite/auth/login/providers.h"
 
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "http/retry.h"
@@ -51,7 +52,7 @@ Status IdentityProviders::post(std::function<void(int64_t deadline)> work) {
     }
     const int64_t deadline = runtime_.mono_now() + kProviderDeadlineNs;
     const bool taken = pool_->post([this, deadline, work = std::move(work)] {
-        work(deadline);
+        static_cast<void>(contain("a login", [&] { work(deadline); }));
         std::lock_guard lock(mutex_);
         --posted_;
     });

@@ -2,6 +2,7 @@
 // The Job service, but for its dry runs and lists (job_plan_endpoint.cpp, job_list_endpoint.cpp).
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/contain.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/diff.h"
@@ -326,7 +327,10 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
             if (!model::has_expressions(r->job()) && replica.store.snapshot()->admission_policies.size() == 0)
                 return job_register(replica, resolver, driver_configs, current_evaluations, *r, done);
             if (!replica.pool.post([&replica, &resolver, &driver_configs, current_evaluations, r, done] {
-                    job_register(replica, resolver, driver_configs, current_evaluations, *r, done);
+                    const Status status = contain("Job.Register", [&] {
+                        job_register(replica, resolver, driver_configs, current_evaluations, *r, done);
+                    });
+                    if (!status) done(status.error());
                 }))
                 done(Error(Code::Cancelled, "the server is shutting down"));
         },

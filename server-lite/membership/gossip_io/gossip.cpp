@@ -5,6 +5,7 @@
 
 #include <boost/asio/ip/v6_only.hpp>
 
+#include "base/contain.h"
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "proto/cluster/enrollment.pb.h"
@@ -24,6 +25,10 @@ Member member_of(const Options& o, const HostPort& address) {
     member.set_port(static_cast<uint32_t>(address.port));
     for (const auto& [name, value] : o.tags()) (*member.mutable_tags())[name] = value;
     return member;
+}
+
+Status deliver(Pool& pool, const Address& from, const Packet& packet) {
+    return contain("a gossip message", [&] { return pool.step(mono_now(), from, packet); });
 }
 
 }  // namespace
@@ -106,7 +111,7 @@ void Gossip::Impl::receive() {
             const auto from = to_address(from_.address(), from_.port());
             auto packet = decode({datagram_.data(), bytes}, keys_);
             auto to = packet ? pool(*packet) : Result<Pool*>(packet.error());
-            auto done = to ? (*to)->step(mono_now(), from, *packet) : Status(to.error());
+            auto done = to ? deliver(**to, from, *packet) : Status(to.error());
             if (!done) warnings_.warn(done.error().message(), from.host);
             pump();
         }
@@ -133,7 +138,9 @@ void Gossip::Impl::accept() {
             const std::shared_ptr<void> open(nullptr, [count = streams_](void*) { --*count; });
             std::make_shared<Stream>(std::move(socket))
                 ->serve([this, from, open](Result<std::string> request) {
-                    return answer(from, std::move(request));
+                    auto response =
+                        contain("a gossip request", [&] { return answer(from, std::move(request)); });
+                    return response ? std::move(*response) : refusal(response.error());
                 });
         }
         accept();
@@ -184,7 +191,7 @@ void Gossip::Impl::send(Pool& pool, Outgoing out) {
     }
     Stream::call(io, {ip, to_port}, std::move(*bytes), [this, &pool, to = out.to](Result<std::string> frame) {
         auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
-        if (packet && !pool.is_from_removed(*packet) && pool.step(mono_now(), to, *packet)) pump();
+        if (packet && !pool.is_from_removed(*packet) && deliver(pool, to, *packet)) pump();
     });
 }
 

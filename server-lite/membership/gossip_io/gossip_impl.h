@@ -12,11 +12,11 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/files.h"
+#include "base/throttled_log.h"
 #include "server-lite/membership/gossip/pool.h"
 #include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/gossip_io/stream.h"
-#include "server-lite/membership/gossip_io/throttled_log.h"
 
 namespace drover::server::gossip {
 
@@ -98,7 +98,7 @@ class Gossip::Impl {
     std::string peers_path() const { return o.dir.empty() ? "" : join_path(o.dir, "gossip.members"); }
 
     Keys keys_;
-    ThrottledLog warnings_;
+    ThrottledLog warnings_{"server.gossip"};
     udp::socket udp_{io};
     tcp::acceptor tcp_{io};
     udp::endpoint from_;
