@@ -3,8 +3,10 @@
 #   LABEL       selects its stage of ./run-tests (docs/internals/testing.md); unit by default
 #   TIMEOUT     in seconds; 300 by default
 #   PROCESSORS  how many of ctest's four slots it takes: 1 (default) if it mostly waits, 2 if it keeps a core busy
+#   SLOW        leaves it out of CI; `./run-tests all` runs it
 #   ENV, ARGS   additional environment variables and arguments
-set(DROVER_TEST_LABELS style unit golden sim e2e restart compiling rebuilds host host-long long fuzz-smoke)
+set(DROVER_PORTABLE_LABELS style unit golden sim smoke fuzz-smoke)  # these also run where the launcher cannot isolate them
+set(DROVER_TEST_LABELS ${DROVER_PORTABLE_LABELS} e2e restart compiling rebuilds host host-long long)
 
 # Agents of tests that run in a cloud must not ask its metadata service.
 set(DROVER_NO_CLOUD AWS GCE AZURE DO)
@@ -13,7 +15,7 @@ list(TRANSFORM DROVER_NO_CLOUD APPEND "_ENV_URL=http://127.0.0.1:1")
 # drover_test_entry(NAME raft_sim_long LABEL long COMMAND $<TARGET_FILE:raft_sim_test>): runs a command as a test.
 function(drover_test_entry)
   # The last value of an option wins, so the defaults come first.
-  cmake_parse_arguments(A "" "NAME;LABEL;TIMEOUT;PROCESSORS" "COMMAND;ARGS;ENV"
+  cmake_parse_arguments(A "SLOW" "NAME;LABEL;TIMEOUT;PROCESSORS" "COMMAND;ARGS;ENV"
     LABEL unit TIMEOUT 300 PROCESSORS 1 ${ARGN})
   if(A_UNPARSED_ARGUMENTS)
     message(FATAL_ERROR "test ${A_NAME}: unknown arguments: ${A_UNPARSED_ARGUMENTS}")
@@ -26,13 +28,20 @@ function(drover_test_entry)
     message(FATAL_ERROR "test ${A_NAME}: another test has this name")
   endif()
   set_property(GLOBAL APPEND PROPERTY DROVER_TEST_NAMES ${A_NAME})
+  set(launcher ${PROJECT_SOURCE_DIR}/tests/launcher/launch.py --timeout ${A_TIMEOUT})
+  if(NOT A_LABEL IN_LIST DROVER_PORTABLE_LABELS)
+    list(APPEND launcher --needs-isolation)
+  endif()
+  if(A_SLOW)
+    list(APPEND A_LABEL slow)
+  endif()
   add_test(NAME ${A_NAME} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
-    COMMAND ${PROJECT_SOURCE_DIR}/tests/launcher/launch.py --timeout ${A_TIMEOUT} ${A_NAME} -- ${A_COMMAND} ${A_ARGS})
+    COMMAND ${launcher} ${A_NAME} -- ${A_COMMAND} ${A_ARGS})
   set(environment DROVER_BUILD_DIR=${PROJECT_BINARY_DIR} DROVER_SOURCE_DIR=${PROJECT_SOURCE_DIR}
     PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 ${DROVER_NO_CLOUD} ${DROVER_SANITIZER_ENVIRONMENT} ${A_ENV})
   math(EXPR backstop "${A_TIMEOUT} + 60")  # the launcher's timeout comes first, since it cleans up
   # COST starts the tests with the longest timeouts first.
-  set_tests_properties(${A_NAME} PROPERTIES LABELS ${A_LABEL} TIMEOUT ${backstop} COST ${A_TIMEOUT}
+  set_tests_properties(${A_NAME} PROPERTIES LABELS "${A_LABEL}" TIMEOUT ${backstop} COST ${A_TIMEOUT}
     PROCESSORS ${A_PROCESSORS} SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
 endfunction()
 

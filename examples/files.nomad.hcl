@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # A small file server that takes the place of a release page or an S3 bucket. web.nomad.hcl downloads its
 # stylesheet from here.
+variable "driver" {
+  default = "exec" # raw_exec needs neither root nor cgroups
+}
+
 job "files" {
   group "files" {
     shutdown_delay = "1s"
@@ -29,7 +33,7 @@ job "files" {
     }
 
     task "server" {
-      driver = "exec"
+      driver = var.driver
 
       template {
         destination = "local/blue.css"

@@ -7,6 +7,10 @@ variable "colour" {
   default = "blue"
 }
 
+variable "driver" {
+  default = "exec" # raw_exec needs neither root nor cgroups
+}
+
 job "web" {
   group "web" {
     count          = 2
@@ -36,7 +40,7 @@ job "web" {
     }
 
     task "server" {
-      driver = "exec"
+      driver = var.driver
 
       artifact {
         source      = "http://127.0.0.1:8001/${var.colour}.css"

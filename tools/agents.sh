@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=sh
-# Runs agents from this checkout's release build (or that of $DROVER_PRESET), as root and in the background. Sourced by
-# drover-up and examples/cluster, after steps.sh. Each agent has NAME.pid and NAME.log in $state.
+# Runs agents from this checkout's release build (or that of $DROVER_PRESET), in the background and as root if possible.
+# Sourced by drover-up and examples/cluster, after steps.sh. Each agent has NAME.pid and NAME.log in $state.
 preset=${DROVER_PRESET:-release}
 drover=$PWD/build/$preset/bin/drover
 # Ignore any cluster address or token in the environment, so that commands reach only the local agents.
 for name in ADDR REGION NAMESPACE TOKEN HTTP_AUTH; do unset "NOMAD_$name" "DROVER_$name"; done
-if [ "$(id -u)" = 0 ]; then as_root=; else as_root=sudo; fi
+probe_privileges
 
 # The pid file may predate a reboot, so its pid may belong to another program.
 # shellcheck disable=SC2154  # the sourcing script sets $state
@@ -31,19 +31,26 @@ launch() { # NAME ARGS...
 
 # Retries the command until it succeeds. If the agent exits first, its log has the reason.
 await() { # NAME SECONDS COMMAND...
-    who=$1 tries=$(($2 * 10))
+    who=$1 seconds=$2 deadline=$(($(date +%s) + $2))
     shift 2
-    for _ in $(seq "$tries"); do
+    while [ "$(date +%s)" -le "$deadline" ]; do
         ! "$@" >/dev/null 2>&1 || return 0
         alive "$who" || { sleep 0.2; alive "$who"; } || { tail -20 "$state/$who.log" >&2; return 1; }
         sleep 0.1
     done
     tail -20 "$state/$who.log" >&2
-    echo "    $who was not ready within $((tries / 10)) s; its log is $state/$who.log" >&2
+    echo "    $who was not ready within $seconds s; its log is $state/$who.log" >&2
     return 1
 }
 
 end_agent() { # NAME [SIGNAL]
     $as_root kill "-${2:-INT}" "$(cat "$state/$1.pid")"
-    while alive "$1"; do sleep 0.1; done
+    deadline=$(($(date +%s) + 60))
+    while alive "$1"; do
+        if [ "$(date +%s)" -gt "$deadline" ]; then
+            echo "$1 (PID $(cat "$state/$1.pid")) has not stopped within 60 s; its log is $state/$1.log" >&2
+            return 1
+        fi
+        sleep 0.1
+    done
 }

@@ -8,6 +8,7 @@ from typing import Iterator
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BASE = "b75859211e778bdfab5ca675bba9b58eaa41b713"  # the first release
+STRICT_BASE = "1e678f710724b8213b4efee9bb40b60b5c9a624a"  # files added after this release get more checks
 FINDING = re.compile(r"^(?P<path>[^:\s][^:]*):(?P<line>\d+):(?P<rest>.*)$")
 Lines = dict[str, set[int]]
 
@@ -34,6 +35,12 @@ def changed_files(since: str) -> set[str]:
     """Returns the files that differ from a commit, including uncommitted and untracked ones."""
     names = git("diff", "--name-only", "-z", since, "--") + git("ls-files", "--others", "--exclude-standard", "-z")
     return set(names.split("\0")) - {""}
+
+
+def added_files(since: str) -> set[str]:
+    """Returns the files added since a commit, including untracked ones. Moved files do not count."""
+    added = git("diff", "--name-only", "--diff-filter=A", "--find-renames", "-l0", "-z", since, "--")
+    return set((added + git("ls-files", "--others", "--exclude-standard", "-z")).split("\0")) - {""}
 
 
 def new_lines(since: str) -> Lines:

@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs clang-tidy on the lines added since the first release. tools/check has the linters that need no build.
 
+Files added since 0.3.0 also get the checks of tools/clang-tidy-new-files.txt.
+
 It reads the same unity groups as the compiler. Results are cached in ~/.cache/drover/clang-tidy by the flags and the
 contents of a group and all its headers. Prints each finding, and exits 1 if there is one.
 """
@@ -19,7 +21,8 @@ import time
 from pathlib import Path
 from typing import NamedTuple, Optional
 
-from changes import BASE, ROOT, Lines, changed_files, checked_commit, in_new_lines, new_lines, run
+from changes import (BASE, ROOT, STRICT_BASE, Lines, added_files, changed_files, checked_commit, in_new_lines,
+                     new_lines, run)
 from linters import require_linters
 from translation_units import affected, read_units
 
@@ -28,6 +31,7 @@ CLANG_TIDY = ("clang-tidy-16", "--quiet", "--header-filter=.*")
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "drover" / "clang-tidy"
 CACHE_DAYS = 30
 LLVM = Path("/usr/lib/llvm-16")
+NEW_FILE_CHECKS = "tools/clang-tidy-new-files.txt"
 PLUGIN_SOURCE = "tools/lint_scope.cpp"
 HUGE_PAGES = "GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864"  # faster, as in ccache-launcher
 # A finding in a header that involves a system header's type, and appears only when a template is instantiated.
@@ -38,6 +42,7 @@ class Unit(NamedTuple):
     """A translation unit. One that has not been built has no cache key, since its headers are unknown."""
     file: str
     key: Optional[str]
+    options: list[str]
 
 
 def digest(text: str) -> str:
@@ -69,7 +74,12 @@ def units(build: str, new: Lines, only_changed: bool) -> list[Unit]:
     inputs = dependencies(build)
     linter = [*CLANG_TIDY, run(CLANG_TIDY[0], "--version").stdout, file_digest(os.path.join(ROOT, ".clang-tidy"))]
     candidates = read_units(Path(ROOT), Path(build))
+    # A new header is checked with the sources that include it.
+    strict = affected(Path(ROOT), candidates, added_files(STRICT_BASE))
+    more_checks = "--checks=" + ",".join(re.sub("#.*", "", Path(ROOT, NEW_FILE_CHECKS).read_text()).split())
     if only_changed and ".clang-tidy" not in (changed := changed_files(checked_commit())):
+        if NEW_FILE_CHECKS in changed:
+            changed |= added_files(STRICT_BASE)
         candidates = affected(Path(ROOT), candidates, changed)
     else:
         candidates = [unit for unit in candidates if unit.sources & new.keys()]
@@ -78,11 +88,11 @@ def units(build: str, new: Lines, only_changed: bool) -> list[Unit]:
         if "drover_pch_" in unit.output or (PLUGIN_SOURCE in unit.sources and not has_llvm_headers()):
             continue
         outputs = [os.path.join(build, word) for word in shlex.split(unit.command) if word.endswith((".o", ".pch"))]
-        key = None
+        key, options = None, [more_checks] if unit in strict else []
         if all(output in inputs for output in outputs):
             contents = {file_digest(path) for output in outputs for path in inputs[output] if not path.endswith(".pch")}
-            key = digest("\n".join([*linter, unit.command, *sorted(contents)]))
-        found.append(Unit(unit.file, key))
+            key = digest("\n".join([*linter, *options, unit.command, *sorted(contents)]))
+        found.append(Unit(unit.file, key, options))
     return found
 
 
@@ -122,7 +132,7 @@ def check(options: list[str], new: Lines, unit: Unit) -> list[str]:
     if unit.key and (CACHE / unit.key).exists():
         (CACHE / unit.key).touch()
         return list(in_new_lines((CACHE / unit.key).read_text(), new))
-    done = run("env", HUGE_PAGES, *CLANG_TIDY, *options, unit.file)
+    done = run("env", HUGE_PAGES, *CLANG_TIDY, *options, *unit.options, unit.file)
     if done.returncode != 0:
         return [f"{unit.file}: clang-tidy failed:\n{done.stdout[:4000]}{done.stderr[-2000:]}"]
     warnings = "\n".join(line.removeprefix(ROOT + "/") for line in done.stdout.splitlines() if ": warning: " in line)
@@ -131,6 +141,17 @@ def check(options: list[str], new: Lines, unit: Unit) -> list[str]:
         partial.write_text(warnings)
         partial.replace(CACHE / unit.key)
     return list(in_new_lines(warnings, new))
+
+
+def spare_older_files(findings: set[str]) -> set[str]:
+    """Drops what the checks for new files have found in the older files of the same translation unit."""
+    added = added_files(STRICT_BASE)
+    everywhere = set(run(CLANG_TIDY[0], "--list-checks").stdout.split())
+
+    def applies(finding: str) -> bool:
+        match = re.fullmatch(r"([^:]+):.* \[((?:bugprone|performance)-\S+)\]", finding)
+        return not match or match[1] in added or not everywhere.isdisjoint(match[2].split(","))
+    return set(filter(applies, findings))
 
 
 def main() -> int:
@@ -156,6 +177,7 @@ def main() -> int:
             findings.update(found)
             if count % 25 == 0:
                 print(f"    [{count}/{len(todo)}]", flush=True)
+    findings = spare_older_files(findings)
     print(*sorted(findings), f"lint: {len(todo)} translation units, {len(findings)} findings", sep="\n")
     return 1 if findings or not (todo or args.changed) else 0
 

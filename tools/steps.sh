@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=sh
 # Sourced by drover-up and run-tests: numbered steps with their time, colour on terminals only.
+. tools/machine.sh
 if [ -t 1 ]; then bold=$(printf '\033[1m'); green=$(printf '\033[32m'); red=$(printf '\033[31m'); off=$(printf '\033[0m')
 else bold=; green=; red=; off=; fi
 step_number=0
@@ -41,27 +42,24 @@ remove_stale_pch() {
     done
 }
 
-# build PRESET [target]: ninja's line is the progress.
+# probe_npm PRESET: leaves the web UI out of the build while its packages cannot be downloaded (ui/CMakeLists.txt).
+probe_npm() {
+    ui=build/$1/ui
+    [ -z "$(find "$ui/installed" -newer ui/package-lock.json 2>/dev/null)" ] || return 0
+    mkdir -p "$ui" && cp ui/package.json ui/package-lock.json "$ui" || return
+    echo "    downloading the web UI's packages (at most 2 minutes)"
+    if (cd "$ui" && timeout --foreground -k 5 120 npm ci --include=dev --ignore-scripts --no-audit --no-fund \
+        --no-update-notifier --prefer-offline --fetch-retries=0 --fetch-timeout=20000) >build/npm.log 2>&1; then
+        rm -f "$ui/no-registry"
+    else
+        : >"$ui/no-registry"
+        echo "    npm failed (see build/npm.log), so this build will have no web UI"
+    fi
+}
+
+# build PRESET [TARGET]: shows the time that remains, and writes the details to build/build-PRESET.log.
 build() {
     configure "$1" || return 1
     remove_stale_pch "build/$1"
-    if [ -t 1 ]; then
-        cmake --build --preset "$1" ${2:+--target "$2"}
-        return
-    fi
-    # Without a terminal: a line each 50 steps while it goes, and the errors when it fails.
-    build_log=build/build-$1.log
-    rm -f "$build_log.failed"
-    { cmake --build --preset "$1" ${2:+--target "$2"} 2>&1 || : >"$build_log.failed"; } | {
-        count=0
-        while IFS= read -r line; do  # not awk: Debian's reads a pipe in blocks, and would tell it late
-            printf '%s\n' "$line" >&3
-            case $line in '['*/*']'*) count=$((count + 1)) ;; *) continue ;; esac
-            [ $((count % 50)) != 0 ] || echo "    ${line%% *}"
-        done 3>"$build_log"
-    }
-    [ -e "$build_log.failed" ] || return 0
-    rm -f "$build_log.failed"
-    grep -A30 'FAILED\|error:' "$build_log" | head -200
-    return 1
+    tools/build_progress.py "build/$1" "${2:-all}" --jobs "$(build_jobs)" --log "build/build-$1.log"
 }

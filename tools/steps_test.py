@@ -1,14 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the scripts that drive the build and the test stages, with real CMake and Git on a one-file project."""
 import json
-import os
 import shutil
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
-from require import SOURCE, require
+from require import SOURCE, require_isolation
 
 PROJECT = """
 cmake_minimum_required(VERSION 3.25)
@@ -20,11 +19,14 @@ target_precompile_headers(sample PRIVATE <sample.h>)
 
 class Project(unittest.TestCase):
     def setUp(self) -> None:
-        require(os.geteuid() == 0, "needs root")
+        require_isolation()
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.root / "tools").mkdir()
-        for name in ("run-tests", "tools/steps.sh"):
+        for name in ("run-tests", "tools/steps.sh", "tools/machine.sh", "tools/build_progress.py",
+                     "tools/translation_units.py", "tools/dependencies.py"):
             shutil.copy(Path(SOURCE, name), self.root / name)
+        with open(self.root / "tools/steps.sh", "a", encoding="utf-8") as steps:
+            steps.write("require_disk_space() { :; }\n")
 
     def write(self, name: str, text: str) -> None:
         (self.root / name).parent.mkdir(parents=True, exist_ok=True)
@@ -61,7 +63,7 @@ class CheckedCommit(Project):
     def advances(self, command: str) -> bool:
         """Runs a command in a clean checkout whose stages succeed, except for the program that FAIL names."""
         for program in ("tools/setup", "tools/lint.py", "tools/select_sanitized.py", "tests/launcher/report.py",
-                        "bin/cmake", "bin/ctest"):
+                        "tools/build_progress.py", "bin/cmake", "bin/ctest"):
             self.write(program, '#!/bin/sh\n[ "${0##*/}" != "${FAIL:-}" ]\n')
         self.write("tools/checked-commit", "earlier\n")
         self.write(".gitignore", "build\n")

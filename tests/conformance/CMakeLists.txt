@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # One suite against every driver's binary, as a host sees it.
-drover_test(NAME driver_conformance LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200 PROCESSORS 2
+drover_test(NAME driver_conformance SLOW LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200 PROCESSORS 2
   SRCS
     cores_test.cpp
     device_test.cpp
@@ -25,7 +25,7 @@ target_link_libraries(example_plugins_test PRIVATE drover_flags GTest::gtest GTe
 drover_use_pch(example_plugins_test STD PRIVATE)
 
 # The table of checks that `drover plugin check` prints, over good plugins and over bad ones.
-drover_test(NAME plugin_suite LABEL e2e SRCS suite_test.cpp test_host_test.cpp DEPS sdk_testing TIMEOUT 1200)
+drover_test(NAME plugin_suite SLOW LABEL e2e SRCS suite_test.cpp test_host_test.cpp DEPS sdk_testing TIMEOUT 1200)
 add_dependencies(plugin_suite_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock
   drover-driver-faulty drover-driver-faulty-remote drover-device-faulty)
 drover_plugin(NAME drover-driver-faulty ROOM drivers SRCS faulty_driver.cpp invalid_text.cpp DEPS base cgroup plugin-sdk
@@ -39,7 +39,7 @@ drover_test(NAME java_conformance LABEL e2e DEPS sdk_testing LIBS drover_drivers
     dockerd.cpp
     java_test.cpp
 )
-drover_test(NAME qemu_conformance LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200
+drover_test(NAME qemu_conformance SLOW LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200
   SRCS
     dockerd.cpp
     qemu_test.cpp

@@ -41,6 +41,7 @@ pid=$(cat build/drover-up/agent.pid)
 [ "$(readlink /proc/$pid/exe)" = "$PWD/build/release/bin/drover" ]
 up | grep "an agent is already running at http://127.0.0.1:4646"
 [ "$(cat build/drover-up/agent.pid)" = "$pid" ]
+cat build/drover-up.log
 up down
 [ ! -e /proc/$pid/exe ]
 """)
@@ -48,7 +49,19 @@ up down
         self.assertRegex(out, r"agent.log\s+See it in your browser: http://127.0.0.1:4646/ui/\s")
         self.assertIn("agent stopped", out)
         self.assertNotIn("Warnings", out)
-        self.assertEqual(sorted(re.findall(r"<p>from instance (\d)", out)), ["0", "1"])
+        self.assertNotIn("raw_exec", out)
+        self.assertEqual(sorted(re.findall(r"Hello from drover, instance (\d)", out)), ["0", "1"])
+
+    def test_without_privileges_it_uses_raw_exec(self):
+        for reason, restrict in (
+                ("there is no root access", "mount --bind /bin/false /usr/bin/sudo"),
+                ("cgroups are read-only",
+                 "findmnt -lno TARGET -t cgroup,cgroup2 | xargs -n1 mount -o remount,bind,ro")):
+            with self.subTest(reason):
+                lines = self.run_script(f"{restrict}\nup\nup down").splitlines()
+                self.assertIn(f"(raw_exec): {reason}", lines[0])
+                self.assertEqual(sum("Hello from drover" in line for line in lines), 2)
+                self.assertLess(len(lines), 20)
 
     def test_what_it_says_to_try(self):
         """The variable changes the pages where they are; an update goes one by one, and one always answers."""

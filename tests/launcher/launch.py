@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs one test in its own network, mount, PID and cgroup namespaces, and fails it if it leaks or times out.
 
-With CI=true, a skipped case fails the test. Without root, the test runs unisolated. The result is saved in the
-directory that DROVER_TEST_RESULTS names, if any.
+Where the machine does not allow that, the test runs unisolated. With CI=true, that fails the test, and so does a
+skipped case. The result is saved in the directory that DROVER_TEST_RESULTS names, if any.
 """
 import argparse
 import contextlib
@@ -21,14 +21,20 @@ from typing import IO, Iterable, NoReturn
 import leaks
 import linux
 import sandbox
+import unisolated
 from cgroups import Cgroups
 from results import SKIP_EXIT_CODE, Result
 
 # How long to wait after a test for the exit of processes that it has signalled but not waited for.
 EXIT_GRACE_SECONDS = 10
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+CLI_VARIABLES = ("DROVER_ADDR", "DROVER_NAMESPACE", "DROVER_REGION", "DROVER_TOKEN")
 # Tests can import the modules in these folders of tests/, and those in their own folder.
 SHARED_FOLDERS = ("support", "cluster", "compat", "csi", "host", "isolation", "launcher")
+
+
+class NoIsolation(Exception):
+    """The sandbox cannot be set up, and the test has not started."""
 
 
 def report(problem: str, items: Iterable[str]) -> None:
@@ -66,14 +72,19 @@ def supervise(command: list[str], timeout: int) -> int:
     return code
 
 
-def run_init(command: list[str], timeout: int, scratch: Path, cgroups: Cgroups, output: int) -> NoReturn:
+def run_init(command: list[str], timeout: int, scratch: Path, cgroups: Cgroups, output: int,
+             setup_error: int) -> NoReturn:
     """Runs in the forked child. When it exits, the kernel kills every process in the sandbox."""
     code = 1
     try:
         linux.die_with_parent()
         os.dup2(output, 1)
         os.dup2(output, 2)
-        sandbox.enter(scratch, cgroups)
+        try:
+            sandbox.enter(scratch, cgroups)
+        except (OSError, subprocess.CalledProcessError) as error:
+            os.write(setup_error, str(error).encode())
+            os._exit(code)
         code = supervise(command, timeout)
         Cgroups(".").thaw()  # "." names the test's cgroups from inside the sandbox
     except BaseException:  # the forked child must not run the parent's cleanup code
@@ -89,16 +100,24 @@ def relay(output: IO[bytes], result: Result) -> None:
 
 
 def run_isolated(command: list[str], timeout: int, result: Result) -> int:
+    if os.geteuid() != 0:
+        raise NoIsolation("there is no root access")
     with contextlib.ExitStack() as cleanup:
+        setup_error = cleanup.enter_context(tempfile.TemporaryFile())
         scratch = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="drover-sandbox-", dir="/var/tmp")))
-        cgroups = Cgroups(scratch.name)
-        cleanup.callback(cgroups.remove)
-        cgroups.create()
+        try:
+            cgroups = Cgroups(scratch.name)
+            if not cgroups.hierarchies or not all(os.access(one.mount.point, os.W_OK) for one in cgroups.hierarchies):
+                raise NoIsolation("cgroups are read-only")
+            cleanup.callback(cgroups.remove)
+            cgroups.create()
+            linux.unshare(linux.CLONE_NEWPID)
+        except OSError as error:
+            raise NoIsolation(f"the sandbox is not allowed ({error.strerror})") from None
         reader, writer = os.pipe()
-        linux.unshare(linux.CLONE_NEWPID)
         init = os.fork()
         if init == 0:
-            run_init(command, timeout, scratch, cgroups, writer)
+            run_init(command, timeout, scratch, cgroups, writer, setup_error.fileno())
         os.close(writer)
 
         def stop(*_: object) -> None:
@@ -115,19 +134,30 @@ def run_isolated(command: list[str], timeout: int, result: Result) -> int:
         for number in STOP_SIGNALS:
             signal.signal(number, signal.SIG_IGN)
         status = os.waitpid(init, 0)[1]
+        if reason := os.pread(setup_error.fileno(), 1000, 0):
+            linux.undo_pid_unshare()
+            for number in STOP_SIGNALS:
+                signal.signal(number, signal.SIG_DFL)
+            raise NoIsolation(f"the sandbox is not allowed ({reason.decode()})")
     return os.waitstatus_to_exitcode(status)
 
 
-def run_unisolated(command: list[str], result: Result) -> int:
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as test:
-        assert test.stdout
-        relay(test.stdout, result)
-    return test.returncode
+def run(args: argparse.Namespace, result: Result) -> int:
+    try:
+        return run_isolated(args.command, args.timeout, result)
+    except NoIsolation as error:
+        reason = str(error)
+    if args.needs_isolation or os.environ.get("CI") == "true":
+        result.skipped = [f"all: {reason}"]
+        return SKIP_EXIT_CODE
+    print(f"The test runs without isolation: {reason}.", flush=True)
+    return unisolated.run(args.command, args.timeout, reason, lambda output: relay(output, result))
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--timeout", type=int, default=0, metavar="SECONDS")
+    parser.add_argument("--needs-isolation", action="store_true", help="skip the test instead of running it unisolated")
     parser.add_argument("name", help="the test's name in reports")
     parser.add_argument("command", nargs=argparse.REMAINDER)
     args = parser.parse_args()
@@ -136,6 +166,11 @@ def main() -> int:
     tests = Path(__file__).resolve().parents[1]
     os.environ["PYTHONPATH"] = os.pathsep.join(str(tests / folder) for folder in SHARED_FOLDERS)
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    # A test must not reach the user's own cluster or proxy.
+    for name in list(os.environ):
+        if name.startswith(("NOMAD_", "CONSUL_", "VAULT_")) or name.lower().endswith("_proxy") or name in CLI_VARIABLES:
+            del os.environ[name]
     directory = os.environ.pop("DROVER_TEST_RESULTS", None)
     result = Result(args.name, exit_code=1)
     if directory:
@@ -144,13 +179,9 @@ def main() -> int:
 
     start = time.monotonic()
     try:
-        if os.geteuid() == 0:
-            result.exit_code = run_isolated(args.command, args.timeout, result)
-        else:
-            print("Not running as root, so the test has no isolation and no timeout.", flush=True)
-            result.exit_code = run_unisolated(args.command, result)
+        result.exit_code = run(args, result)
     except OSError as error:
-        report(f"{error}. Isolation needs namespaces and writable cgroups; a container must be privileged.", [])
+        report(str(error), [])
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     result.seconds, result.cpu_seconds = time.monotonic() - start, usage.ru_utime + usage.ru_stime
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import leaks
 from results import Result
 
-from require import require
+from require import require_isolation
 
 HERE = Path(__file__).resolve().parent
 CGROUP = "/sys/fs/cgroup/freezer" if os.path.isdir("/sys/fs/cgroup/freezer") else "/sys/fs/cgroup"
@@ -27,7 +27,7 @@ unittest.main()'"""
 
 class Launcher(unittest.TestCase):
     def setUp(self) -> None:
-        require(os.geteuid() == 0, "needs root")
+        require_isolation()
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.results = self.directory / "ctest" / "release"
         self.results.mkdir(parents=True)
@@ -89,6 +89,7 @@ class Launcher(unittest.TestCase):
                 (python_test('require(False, "no Vault")'), 0, "Suite.test_case: no Vault"),
                 (python_test('self.skipTest("no Vault")'), 0, "1 more, not through require()"),
                 ("echo '[  SKIPPED ] All/Suite.Case/exec (0 ms)'", 0, "All/Suite.Case/exec"),
+                (r"printf 'a.cpp:1: Skipped\nno etcd\n[  SKIPPED ] A.B (0 ms)\n[  SKIPPED ] A.B\n'", 0, "A.B: no etcd"),
                 (script_skip, 77, "all: no Go"),
                 ("exit 77", 77, "all cases")):
             with self.subTest(name):
@@ -96,6 +97,22 @@ class Launcher(unittest.TestCase):
                 self.assertEqual(Result.load(self.results / "sample.json").skipped, [name])
                 self.assertIn(f"Skipped (1)\n  sample: {name}\n", self.report("unit 1 0\n"))
                 self.assertIn("CI does not accept", self.launch(1, script, CI="true"))
+
+    def test_without_privileges_a_test_runs_unisolated(self) -> None:
+        for restrict, reason in ((f"mount -o remount,bind,ro {CGROUP};", "cgroups are read-only"),
+                                 ("setpriv --bounding-set -sys_admin", "the sandbox is not allowed (unshare"),
+                                 ("setpriv --bounding-set -net_admin", "the sandbox is not allowed (Command")):
+            def inner(arguments: str, exit_code: int, ci: str = "") -> str:
+                done = subprocess.run(["unshare", "--mount", "sh", "-ec", f"{restrict} {HERE}/launch.py {arguments}"],
+                                      env={**os.environ, "CI": ci}, capture_output=True, text=True, check=False)
+                self.assertEqual(done.returncode, exit_code, done)
+                return done.stdout
+
+            with self.subTest(reason):
+                self.assertIn(f"\n{reason}", inner("x -- printenv DROVER_TEST_UNISOLATED", 0))
+                self.assertIn("timed out", inner("--timeout 1 x -- sh -c 'setsid -f sleep 3600; sleep 3600'", 137))
+                inner("--needs-isolation x -- false", 77)
+                self.assertIn("CI does not accept", inner("x -- true", 1, ci="true"))
 
     def test_ci_accepts_a_missing_gpu(self) -> None:
         self.launch(0, "echo '[  SKIPPED ] ThisMachine: needs an NVIDIA GPU'", name="gpus", CI="true")

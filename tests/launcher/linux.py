@@ -17,6 +17,7 @@ MS_REC = 0x4000
 MS_PRIVATE = 0x40000
 _MNT_DETACH = 2
 _PR_SET_PDEATHSIG = 1
+_PR_SET_CHILD_SUBREAPER = 36
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -49,6 +50,16 @@ def detach(target: str) -> None:
 
 def die_with_parent() -> None:
     _check(_libc.prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL)), "prctl")
+
+
+def adopt_orphans() -> None:
+    _check(_libc.prctl(_PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)), "prctl")
+
+
+def undo_pid_unshare() -> None:
+    """Makes later children start in this process's own PID namespace again."""
+    with open("/proc/self/ns/pid", "rb") as namespace:
+        _check(_libc.setns(namespace.fileno(), CLONE_NEWPID), "setns")
 
 
 def mounts() -> list[Mount]:

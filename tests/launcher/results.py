@@ -11,7 +11,7 @@ SKIP_EXIT_CODE = 77
 EXPECTED_SKIPS = (
     r"gpus ThisMachine\b",  # needs a real GPU
     # These cases need cgroup v2. tests/host/unified_cgroup_test.py also runs them, and fails if they are skipped.
-    r"cgroup UnifiedCgroup\.GroupsBelowProcessesAreRefused$",
+    r"cgroup UnifiedCgroup\.GroupsBelowProcessesAreRefused\b",
     r"driver_conformance Drivers/LimitsTest\.TasksAreNotProtectedAsTheAgentIs/",  # needs CAP_SYS_RESOURCE
 )
 
@@ -32,6 +32,7 @@ class Result:
     failed: list[str] = dataclasses.field(default_factory=list)
     skipped: list[str] = dataclasses.field(default_factory=list)
     excerpt: list[str] = dataclasses.field(default_factory=list)  # the output from the first failure on
+    skip_reason: str | None = ""  # of the current GoogleTest case; None if it is on the next line
 
     @property
     def ok(self) -> bool:
@@ -42,7 +43,14 @@ class Result:
         if (self.excerpt or _FAILURE_START.match(line)) and len(self.excerpt) < _EXCERPT_LINES:
             self.excerpt.append(line.rstrip()[:_EXCERPT_COLUMNS])
         if found := _SKIPPED.match(line):
-            self.skipped = sorted({*self.skipped, found[1] + (found[2] or "")})
+            # GoogleTest lists its skipped cases again at the end, without their reasons.
+            if found[2] or all(case.partition(": ")[0] != found[1] for case in self.skipped):
+                self.skipped = sorted({*self.skipped, found[1] + (found[2] or self.skip_reason or "")})
+            self.skip_reason = ""
+        elif line.endswith(": Skipped\n"):
+            self.skip_reason = None
+        elif self.skip_reason is None:
+            self.skip_reason = line.strip() and f": {line.strip()}"
         elif found := _FAILED.match(line):
             self.failed = sorted({*self.failed, found[1] or found[2]})
         elif (found := _UNITTEST_SKIPS.match(line)) and int(found[1]) > len(self.skipped):

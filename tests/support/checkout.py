@@ -16,12 +16,14 @@ SOURCE = os.environ.get("DROVER_SOURCE_DIR") or os.path.join(os.path.dirname(os.
 class Checkout:
     def __init__(self, *files: str) -> None:
         self.dir = tempfile.mkdtemp(prefix="drover-checkout-", dir="/var/tmp")
-        for name in ("tools/steps.sh", "tools/agents.sh", *files):
+        for name in ("tools/steps.sh", "tools/agents.sh", "tools/machine.sh", *files):
             os.makedirs(os.path.dirname(f"{self.dir}/{name}"), exist_ok=True)
             shutil.copy(f"{SOURCE}/{name}", f"{self.dir}/{name}")
         os.makedirs(f"{self.dir}/build/release")
         os.mkdir(f"{self.dir}/bin")
-        for name in ("tools/setup", "bin/cmake"):
+        with open(f"{self.dir}/tools/steps.sh", "a", encoding="utf-8") as steps:
+            steps.write("probe_npm() { :; }\nrequire_disk_space() { :; }\n")
+        for name in ("tools/setup", "tools/build_progress.py", "bin/cmake"):
             self.write(name, "#!/bin/sh\n", 0o755)
         os.chmod(self.dir, 0o755)
 

@@ -25,6 +25,7 @@ BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(
 DROVER = os.environ.get("DROVER_BIN") or os.path.join(BUILD, "bin", "drover")
 # Another program that takes the same configuration asks nobody outside this machine either.
 QUIET = ("disable_update_check = true", 'options = { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean" }')
+AWAITED_DRIVERS = ("raw_exec",) if os.environ.get("DROVER_TEST_UNISOLATED") else ("raw_exec", "exec")
 DEADLINE = 120  # seconds; only a failing test waits this long
 
 
@@ -150,7 +151,7 @@ plugin "raw_exec" {{
                 own = f.read().strip()
                 nodes = [node for node in nodes if node["ID"] == own]
             return nodes and nodes[0]["Status"] == "ready" and all(
-                self.driver_healthy(nodes[0], name) for name in ("raw_exec", "exec"))
+                self.driver_healthy(nodes[0], name) for name in AWAITED_DRIVERS)
         try:
             wait_for("agent ready", ready, seconds, every=0.005)
         except Failure as failure:

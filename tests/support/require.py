@@ -8,6 +8,7 @@ import unittest
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.path.abspath(os.environ.get("DROVER_BUILD_DIR") or os.path.join(SOURCE, "build", "release"))
 INSTALLED_PROGRAMS = os.path.join(SOURCE, "build", "programs", "bin")  # filled by tools/setup
+UNISOLATED = os.environ.get("DROVER_TEST_UNISOLATED", "")  # why the launcher has no sandbox
 
 
 class Skip(unittest.SkipTest, SystemExit):
@@ -33,6 +34,11 @@ def require(condition: object, reason: str) -> None:
     if not condition:
         print(f"\n[  SKIPPED ] {_current_case()}: {reason}", flush=True)
         raise Skip(reason)
+
+
+def require_isolation() -> None:
+    """Skips unless the test runs as root, and the launcher has not found that namespaces or cgroups are forbidden."""
+    require(os.geteuid() == 0 and not UNISOLATED, UNISOLATED or "needs root")
 
 
 def require_program(name: str) -> str:

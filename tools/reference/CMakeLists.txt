@@ -13,7 +13,7 @@ drover_use_pch(reference_facts FULL PRIVATE)
 set(DROVER_SYSTEM_PYTHON /usr/bin/python3 CACHE FILEPATH "A Python with the protobuf and jsonschema packages")
 drover_test_entry(NAME reference_pages LABEL golden
   COMMAND ${DROVER_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/reference_pages_test.py)
-drover_test_entry(NAME openapi LABEL e2e TIMEOUT 600
+drover_test_entry(NAME openapi SLOW LABEL e2e TIMEOUT 600
   COMMAND ${DROVER_SYSTEM_PYTHON} ${PROJECT_SOURCE_DIR}/tests/e2e/openapi_test.py)
 drover_test_entry(NAME round_trip LABEL e2e TIMEOUT 600
   COMMAND ${DROVER_SYSTEM_PYTHON} ${PROJECT_SOURCE_DIR}/tests/e2e/round_trip_test.py)

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+// ESLint's recommended rules, which tools/check applies to new JavaScript files.
+import { createRequire } from "node:module";
+
+const require = createRequire(new URL("../../build/linters/eslint/", import.meta.url)); // filled by tools/setup
+const globals = require("globals");
+
+export default [
+  require("@eslint/js").configs.recommended,
+  { files: ["**/*.mjs"], languageOptions: { globals: globals.node } },
+  {
+    files: ["**/*.js", "**/*.jsx"],
+    languageOptions: { globals: globals.browser, parserOptions: { ecmaFeatures: { jsx: true } } },
+    // ESLint 9, the last version for the Node.js of Debian 12, does not count <Component /> as a use.
+    rules: { "no-unused-vars": ["error", { varsIgnorePattern: "^[A-Z]" }] },
+  },
+];
