@@ -46,7 +46,7 @@ up down
 [ ! -e /proc/$pid/exe ]
 """)
         self.assertIn("drover is running.", out)
-        self.assertRegex(out, r"agent.log\s+See it in your browser: http://127.0.0.1:4646/ui/\s")
+        self.assertRegex(out, r"agent.log\s+Web UI: http://127.0.0.1:4646/ui/\s")
         self.assertIn("agent stopped", out)
         self.assertNotIn("Warnings", out)
         self.assertNotIn("raw_exec", out)
