@@ -32,8 +32,10 @@ class Plugins(unittest.TestCase):
         if source:
             shutil.copy(source, self.own + ".new")
         else:
+            # The shell must not read the plugin's own file, which can be replaced while it starts.
+            body = self.agent.job_file(script, "plugin.sh")
             with open(self.own + ".new", "w") as f:
-                f.write("#!/bin/sh\n" + script)
+                f.write(f"#!/bin/sh {body}\n")
             os.chmod(self.own + ".new", 0o755)
         os.rename(self.own + ".new", self.own)
 
