@@ -27,9 +27,14 @@ DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/", 
 PURE = ("server-lite/membership/gossip/", "server-lite/log/raft/", "server-lite/fsm/", "server-lite/state/",
         "server-lite/admission/", "server-lite/testing/gossip_simulation", "simulator/replay/",
         "server-lite/scheduler/", "lib/hcl/", "lib/template/", "agent/task/task_machine", "agent/task/restart_policy",
-        "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff", "agent/alloc/health")
+        "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff", "agent/alloc/health",
+        "agent/alloc/start_gate")
 IMPURE = re.compile(r"\b(unix_now|mono_now|new_uuid|getenv|std::thread|random_device|system_clock::now|"
                     r"steady_clock::now|::open\(|std::ifstream)\b")
+# Only lib/model/endings.cpp may decide anything by an allocation's descriptions. The redactor only rewrites one.
+READS_DESCRIPTION = re.compile(r"(desired|client)_description\(\)\s*([!=]=|\.(starts_with|ends_with|find)\()|"
+                               r"[!=]= [\w.>-]+(desired|client)_description\(\)")
+MAY_READ_DESCRIPTIONS = ("lib/model/endings.cpp", "server-lite/auth/redactor.h", "_test.cpp")
 # A server is given time, chance and threads by its Runtime; only what listens to the network has threads of its own.
 RUNTIME = ("server-lite/runtime/", "server-lite/rpc/tcp_listener", "server-lite/rpc/grpc_listener",
            "server-lite/membership/gossip_io/", "server-lite/log/log_thread")
@@ -83,6 +88,8 @@ def check_source(path, text, findings):
     for number, line in enumerate(lines, 1):
         if len(line) > 120:
             findings.append(f"{path}:{number}: line of {len(line)} characters (at most 120)")
+        if READS_DESCRIPTION.search(line) and not path.endswith(MAY_READ_DESCRIPTIONS):
+            findings.append(f"{path}:{number}: use the typed values of lib/model/endings.h: {line.strip()}")
         if pure and IMPURE.search(re.sub(r"//.*", "", line)):
             findings.append(f"{path}:{number}: not allowed in a pure core: {line.strip()}")
         elif given and AMBIENT.search(re.sub(r"//.*", "", line)):

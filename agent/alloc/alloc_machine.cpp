@@ -7,7 +7,7 @@
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "model/clock_skew.h"
-#include "model/gang_lifecycle.h"
+#include "model/endings.h"
 
 namespace drover::agent {
 namespace {
@@ -43,29 +43,27 @@ void AllocMachine::follow_clock(const std::string& boot_id, int64_t boot_time_ns
     watched_since_ns_ = now_ns;
 }
 
-Wanted AllocMachine::wanted() const {
-    switch (end_) {
-        case End::None:
-            return Wanted::Run;
-        case End::Stopped:
-            return Wanted::Stop;
-        case End::NeverRan:
-        case End::TimedOut:
-        case End::Destroyed:
-            break;
-    }
-    return Wanted::Abandon;
-}
-
 ClientStatus AllocMachine::status(const std::vector<TaskView>& tasks) const {
     if (tasks.empty()) return {"failed", fmt::format("failed to setup alloc: {}", spec_.error)};
-    if (end_ == End::TimedOut && all_dead(tasks)) return {"complete", std::string(model::kTimeLimitExceeded)};
+    const auto cause = end_cause(tasks);
+    if (cause == model::END_TIMED_OUT) return {"complete", std::string(model::kTimeLimitExceeded)};
+    if (cause == model::END_SUCCEEDED) return {"complete", "All tasks have completed"};
+    // Older servers would take a complete allocation for finished work.
+    if (cause == model::END_DISCONNECTED)
+        return {"failed", "Stopped because no server answered (stop_on_client_after)"};
     auto status = client_status(tasks);
     // Servers apply a group's `disconnect` block only to allocations that were running when the node left.
     const bool started = std::ranges::any_of(tasks, &TaskView::started_at_ns);
     if (shutdown_ && started && status.status == "pending")
         return {"running", "Interrupted by a node shutdown"};
     return status;
+}
+
+void AllocMachine::write_status(const std::vector<TaskView>& tasks, model::Allocation& report) const {
+    auto current = status(tasks);
+    report.set_client_status(std::move(current.status));
+    report.set_client_description(std::move(current.description));
+    report.set_end_cause(end_cause(tasks));
 }
 
 bool AllocMachine::serving(const std::vector<TaskView>& tasks) const {
@@ -89,9 +87,9 @@ void AllocMachine::on(const alloc_event::Begin& begin) {
 void AllocMachine::on(const alloc_event::Restarted&) {
     watched_since_ns_ = now_ns_;
     contacted_ = contacted_ || spec_.starts_offline;
-    // The time limit made the stop urgent, so the status must show it even if the tasks have ended since.
-    if (const int64_t at = deadline(now_ns_); at != 0 && record_.urgent_since_ns() >= at)
-        end_ = End::TimedOut;
+    // An older agent's record has no cause. If the time limit made its stop urgent, that was it.
+    if (const int64_t at = deadline(now_ns_); !stopping() && at != 0 && record_.urgent_since_ns() >= at)
+        record_.set_stop_cause(model::END_TIMED_OUT);
     if (all_dead(tasks_) && record_.restart().tasks().empty()) return end();
     const bool intact = std::all_of(tasks_.begin(), tasks_.end(), [](const TaskView& task) {
         return task.dead || (task.steady && !task.rebooted);
@@ -142,10 +140,9 @@ void AllocMachine::on(const alloc_event::HooksReady& ready) {
 void AllocMachine::go_live() {
     phase_ = Phase::Live;
     if (shutdown_) prevent_starts();
-    for (const auto& task : tasks_) {
-        send(task.name, task_event::Restarted{});
-        if (contacted_) send(task.name, task_event::ServerContact{});
-    }
+    for (const auto& task : tasks_) send(task.name, task_event::Restarted{});
+    forbid_starts();
+    if (contacted_) on(alloc_event::ServerContact{});
     report_invalid_schedules();
     evaluate();
 }
@@ -173,7 +170,7 @@ void AllocMachine::evaluate() {
         report();
         if (retry) actions_.emplace_back(alloc_action::StopHooks{});
     }
-    if (phase_ == Phase::Ended && end_ == End::Destroyed) {
+    if (phase_ == Phase::Ended && destroyed_) {
         phase_ = Phase::Removing;
         actions_.emplace_back(alloc_action::Remove{});
     } else if (phase_ == Phase::Removing && retry) {
@@ -194,7 +191,7 @@ void AllocMachine::evaluate_tasks() {
     if (shutdown_) return advance_shutdown(*shutdown_);
     apply_schedules();
     if (sent_) return;
-    apply_stop_deadlines();
+    advance_stop();
     update_stage();
     renew_hooks();
     advance_restart();
@@ -207,59 +204,8 @@ void AllocMachine::evaluate_tasks() {
     report();
 }
 
-void AllocMachine::apply_stop_deadlines() {
-    apply_shutdown_delay();
-    apply_time_limit();
-    bound_urgent_stop();
-}
-
-// Stops the tasks once a requested stop has waited for the group's shutdown_delay.
-void AllocMachine::apply_shutdown_delay() {
-    if (spec_.stop && end_ == End::None && !has_run()) end_ = End::NeverRan;
-    if (spec_.stop && end_ == End::None && !awaits_preemption_warning()) {
-        notify_hooks(Stage::BeforeKill);
-        const int64_t delay = all_dead(tasks_) ? 0 : spec_.shutdown_delay_ns;
-        const bool skip = spec_.no_shutdown_delay;
-        const bool waits = record_.stop_wanted_at_ns() != 0;
-        // Emit a task event when the shutdown delay begins, or when a delay in progress is skipped.
-        if (delay > 0 && waits == skip) {
-            if (!waits) {
-                record_.set_stop_wanted_at_ns(now_ns_);
-                persist();
-            }
-            const auto event = skip ? events::skipping_shutdown_delay(now_ns_, delay)
-                                    : events::waiting_shutdown_delay(now_ns_, delay);
-            for (const auto& task : tasks_)
-                if (task.begun && !task.dead) send(task.name, task_event::Note{event});
-        }
-        if (delay == 0 || skip || due(record_.stop_wanted_at_ns() + delay)) end_ = End::Stopped;
-    }
-}
-
-int64_t AllocMachine::urgent_since() {
-    if (record_.urgent_since_ns() == 0) {
-        record_.set_urgent_since_ns(now_ns_);
-        persist();
-    }
-    return record_.urgent_since_ns();
-}
-
-// After the timeout, all tasks are stopped at once, so that their kill timeouts do not add up either.
-void AllocMachine::bound_urgent_stop() {
-    const bool urgent = (spec_.stop && (spec_.urgent_stop || hurried_)) || end_ >= End::TimedOut;
-    if (!urgent || stop_cut_short_ || all_dead(tasks_) || !has_run()) return;
-    if (!due(urgent_since() + spec_.urgent_stop_timeout_ns)) return;
-    stop_cut_short_ = true;
-    end_ = std::max(end_, End::Stopped);
-    notify_hooks(Stage::BeforeKill);
-    for (const auto& task : tasks_) {
-        if (task.dead) continue;
-        send(task.name, task_event::Note{events::stop_cut_short(now_ns_, spec_.urgent_stop_timeout_ns)});
-        send(task.name, task_event::Kill{{}, true});
-    }
-}
-
 void AllocMachine::coordinate_tasks() {
+    if (stop_step_ == StopStep::Waiting) return;
     auto seen = tasks_;
     for (auto& task : seen) {
         task.restarting = restarting(task);
@@ -310,6 +256,7 @@ void AllocMachine::on(const alloc_event::Updated& updated) {
     if (phase_ == Phase::Setup && stopped_before_start()) actions_.emplace_back(alloc_action::CancelHooks{});
     if (phase_ != Phase::Live) return evaluate();
     actions_.emplace_back(alloc_action::NotifyHooks{Stage::Updated});
+    forbid_starts();
     if (spec_.no_shutdown_delay)  // end the shutdown delay of tasks that are already being killed
         for (const auto& task : tasks_)
             if (task.killing) send(task.name, task_event::Kill{{}, true});
@@ -339,7 +286,7 @@ void AllocMachine::on(const alloc_event::Hurry&) {
 }
 
 void AllocMachine::on(const alloc_event::Destroy&) {
-    end_ = End::Destroyed;
+    destroyed_ = true;
     if (phase_ == Phase::Setup && stopped_before_start()) actions_.emplace_back(alloc_action::CancelHooks{});
     evaluate();
 }
@@ -404,7 +351,7 @@ bool AllocMachine::has_run() const {
 }
 
 bool AllocMachine::stopped_before_start() const {
-    return (spec_.stop || end_ == End::Destroyed) && !has_run();
+    return (spec_.stop || destroyed_ || stopping()) && !has_run();
 }
 
 }  // namespace drover::agent

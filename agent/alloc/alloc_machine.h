@@ -50,7 +50,8 @@ struct AllocSpec {
     int64_t placed_at_ns = 0;
     bool timed_out = false;  // the servers have stopped the allocation at its gang's deadline
     bool preempted = false;
-    std::string warning_signal;  // empty without a `warning` block
+    int64_t stop_on_client_after_ns = 0;  // 0 means never
+    std::string warning_signal;           // empty without a `warning` block
     int64_t warning_before_ns = 0;
     // If true, tasks start again after a reboot without waiting for contact with the servers. Set for system
     // jobs, which may provide the network route to the servers.
@@ -92,7 +93,10 @@ struct Updated {
     AllocSpec spec;
 };
 struct ServerContact {};  // first server response since the agent started
-struct Acknowledged {     // a server has stored this status
+struct ServersSilent {    // repeated while heartbeats get no response
+    int64_t for_ns = 0;
+};
+struct Acknowledged {  // a server has stored this status
     std::string client_status;
 };
 struct Restart {  // stops the tasks and starts them again, both in lifecycle order
@@ -116,12 +120,13 @@ struct Removed {
 };
 }  // namespace alloc_event
 
-using AllocInput = std::variant<alloc_event::Begin, alloc_event::Restarted, alloc_event::Stored,
-                                alloc_event::DirsBuilt, alloc_event::HooksReady, alloc_event::HooksLost,
-                                alloc_event::HooksStopped, alloc_event::TasksChanged, alloc_event::TimerFired,
-                                alloc_event::Updated, alloc_event::ServerContact, alloc_event::Acknowledged,
-                                alloc_event::Restart, alloc_event::Pause, alloc_event::NodeShutdown,
-                                alloc_event::Hurry, alloc_event::Destroy, alloc_event::Removed>;
+using AllocInput =
+    std::variant<alloc_event::Begin, alloc_event::Restarted, alloc_event::Stored, alloc_event::DirsBuilt,
+                 alloc_event::HooksReady, alloc_event::HooksLost, alloc_event::HooksStopped,
+                 alloc_event::TasksChanged, alloc_event::TimerFired, alloc_event::Updated,
+                 alloc_event::ServerContact, alloc_event::Acknowledged, alloc_event::Restart,
+                 alloc_event::Pause, alloc_event::NodeShutdown, alloc_event::Hurry, alloc_event::Destroy,
+                 alloc_event::Removed, alloc_event::ServersSilent>;
 
 // ---- actions, to be performed in order
 
@@ -186,6 +191,8 @@ class AllocMachine {
     // Returns the desired state of the tasks.
     Wanted wanted() const;
     ClientStatus status(const std::vector<TaskView>& tasks) const;
+    // Sets the client status, its description and the cause of the end.
+    void write_status(const std::vector<TaskView>& tasks, model::Allocation& report) const;
     // Returns when the time limit ends, assuming that it begins now if it has not yet. 0 without a limit.
     int64_t deadline(int64_t now_ns) const;
     bool has_run() const;  // whether any task has ever begun to start
@@ -195,13 +202,13 @@ class AllocMachine {
     bool stopped_for_shutdown(const std::vector<TaskView>& tasks) const;
 
  private:
-    // The reason for termination, in ascending order of precedence.
-    enum class End { None, Stopped, NeverRan, TimedOut, Destroyed };
+    // The steps of a stop, whose cause is in the record. See alloc_machine_stop.cpp.
+    enum class StopStep { None, Waiting, Signalling, CutShort };
     enum class Hooks { Ready, Lost, Renewing };
     using Stage = alloc_action::NotifyHooks::Stage;
     struct Shutdown {
         alloc_event::NodeShutdown::Urgency urgency = {};
-        int64_t delay_ends_at_ns = 0;  // of the group's shutdown_delay; 0 until it has begun
+        int64_t delay_began_ns = 0;  // of the group's shutdown_delay
         bool needs_poststop = false;
         bool done = false;  // nothing more will be started or stopped
     };
@@ -217,6 +224,7 @@ class AllocMachine {
     void on(const alloc_event::TimerFired&);
     void on(const alloc_event::Updated&);
     void on(const alloc_event::ServerContact&);
+    void on(const alloc_event::ServersSilent&);
     void on(const alloc_event::Acknowledged&);
     void on(const alloc_event::Restart&);
     void on(const alloc_event::Pause&);
@@ -232,12 +240,18 @@ class AllocMachine {
 
     void evaluate();  // derives the next actions from the current state
     void evaluate_tasks();
-    void apply_stop_deadlines();
-    void apply_shutdown_delay();
-    void bound_urgent_stop();
     void coordinate_tasks();
     void check_health();
+
+    // Defined in alloc_machine_stop.cpp.
+    bool stopping() const { return record_.stop_cause() != model::END_NONE; }
+    void request_stop(model::EndCause cause);
+    void forbid_starts();
+    void advance_stop();
+    bool shutdown_delay_is_over(int64_t& began_ns);
+    void cut_stop_short();
     int64_t urgent_since();
+    model::EndCause end_cause(const std::vector<TaskView>& tasks) const;
     // Defined in alloc_machine_deadline.cpp.
     void start_gang_clock(int64_t received_at_ns);
     void apply_time_limit();
@@ -257,7 +271,6 @@ class AllocMachine {
     // Defined in alloc_machine_shutdown.cpp.
     void prevent_starts();
     void advance_shutdown(Shutdown& shutdown);
-    bool shutdown_delay_is_over(Shutdown& shutdown);
     void interrupt_tasks(Shutdown& shutdown);
     void run_poststop_tasks();
 
@@ -273,14 +286,15 @@ class AllocMachine {
 
     // In-memory state, lost when the agent restarts.
     Phase phase_ = Phase::Waiting;
-    End end_ = End::None;
+    StopStep stop_step_ = StopStep::None;
+    bool skips_poststop_ = false;  // no task ever began
+    bool destroyed_ = false;
     Hooks hooks_ = Hooks::Ready;
     std::string lost_;             // the message of the last HooksLost
     Stage stage_ = Stage::Exited;  // the last stage sent to the hooks, ignoring Updated
     bool serving_ = false;         // services may be registered, so the hooks need a BeforeKill
     bool contacted_ = false;
     bool hurried_ = false;
-    bool stop_cut_short_ = false;
     std::optional<Shutdown> shutdown_;
     ChecksView checks_;
     int64_t watched_since_ns_ = 0;  // when health tracking began

@@ -22,7 +22,7 @@ int64_t AllocMachine::deadline(int64_t now_ns) const {
 }
 
 void AllocMachine::apply_time_limit() {
-    if (spec_.max_run_duration_ns == 0 || end_ >= End::TimedOut || all_dead(tasks_)) return;
+    if (spec_.max_run_duration_ns == 0 || all_dead(tasks_)) return;
     if (record_.first_started_at_ns() == 0) {
         int64_t first = 0;
         for (const auto& task : tasks_)
@@ -33,11 +33,13 @@ void AllocMachine::apply_time_limit() {
         persist();
     }
     const int64_t stop_at = deadline(now_ns_), warn_at = stop_at - spec_.warning_before_ns;
-    if (spec_.timed_out || due(stop_at))
-        end_ = End::TimedOut;
-    else if (!spec_.warning_signal.empty() && !spec_.stop && due(warn_at))
+    if (spec_.timed_out || due(stop_at)) {
+        request_stop(model::END_TIMED_OUT);
+        urgent_since();
+    } else if (!spec_.warning_signal.empty() && !spec_.stop && due(warn_at)) {
         // The key contains the limit, so that a task is warned again after its limit was raised.
         warn_tasks(std::to_string(spec_.max_run_duration_ns), warn_at, "its time limit ends", stop_at);
+    }
 }
 
 // The warning period is part of urgent_stop_timeout, so it cannot delay the preempting job any longer.
@@ -56,10 +58,13 @@ bool AllocMachine::awaits_preemption_warning() {
 void AllocMachine::warn_tasks(const std::string& key, int64_t warn_at_ns, const char* cause,
                               int64_t stop_at_ns) {
     const auto left = format_duration((stop_at_ns - now_ns_ + kSecond / 2) / kSecond * kSecond);
-    for (const auto& task : tasks_)
-        if (task.steady && task.attached && task.warned != key && task.started_at_ns <= warn_at_ns)
+    for (const auto& task : tasks_) {
+        if (!task.steady || !task.attached || task.started_at_ns > warn_at_ns) continue;
+        if (spec_.preempted && !task.signalled) send(task.name, task_event::Preempted{});
+        if (task.warned != key)
             actions_.emplace_back(alloc_action::WarnTask{task.name, spec_.warning_signal,
                                                          fmt::format("{} in {}", cause, left), key});
+    }
 }
 
 }  // namespace drover::agent

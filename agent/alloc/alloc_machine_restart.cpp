@@ -9,7 +9,7 @@
 namespace drover::agent {
 
 void AllocMachine::on(const alloc_event::Restart& request) {
-    if (phase_ != Phase::Live) return;
+    if (phase_ != Phase::Live || stopping()) return;
     restart(request);
     evaluate();
 }

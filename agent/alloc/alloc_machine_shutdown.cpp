@@ -34,33 +34,21 @@ bool AllocMachine::stopped_for_shutdown(const std::vector<TaskView>& tasks) cons
 void AllocMachine::advance_shutdown(Shutdown& shutdown) {
     shutdown.done = false;
     if (shutdown.urgency != Urgency::Orderly) spec_.no_shutdown_delay = true;
-    apply_stop_deadlines();
+    advance_stop();
     notify_hooks(Stage::BeforeKill);
     update_stage();
     if (sent_) return;
     if (all_dead(tasks_)) return end();
     const bool at_once = shutdown.urgency == Urgency::AllAtOnce;
-    if (!at_once && (spec_.stop || is_ending(tasks_, wanted())))
+    if (!at_once && is_ending(tasks_, wanted()))
         coordinate_tasks();
-    else if (shutdown_delay_is_over(shutdown))
+    else if (shutdown_delay_is_over(shutdown.delay_began_ns))
         interrupt_tasks(shutdown);
     if (sent_) return;
     shutdown.done = at_once || std::ranges::none_of(tasks_, [](const TaskView& task) {
                         return task.role == TaskRole::Poststop && task.in_setup;
                     });
     report();
-}
-
-bool AllocMachine::shutdown_delay_is_over(Shutdown& shutdown) {
-    const int64_t delay = spec_.shutdown_delay_ns;
-    const auto is_running = [](const TaskView& task) { return task.held && task.role != TaskRole::Poststop; };
-    if (delay == 0 || spec_.no_shutdown_delay || std::ranges::none_of(tasks_, is_running)) return true;
-    if (shutdown.delay_ends_at_ns != 0) return due(shutdown.delay_ends_at_ns);
-    shutdown.delay_ends_at_ns = now_ns_ + delay;
-    for (const auto& task : tasks_)
-        if (is_running(task))
-            send(task.name, task_event::Note{events::waiting_shutdown_delay(now_ns_, delay)});
-    return false;
 }
 
 void AllocMachine::interrupt_tasks(Shutdown& shutdown) {

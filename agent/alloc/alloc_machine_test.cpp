@@ -19,6 +19,7 @@ std::string text_of(const TaskInput& input) {
     if (std::holds_alternative<task_event::ServerContact>(input)) return "contact";
     if (std::holds_alternative<task_event::GateOpened>(input)) return "start";
     if (std::holds_alternative<task_event::Restart>(input)) return "restart";
+    if (std::holds_alternative<task_event::ForbidStart>(input)) return "no start";
     if (const auto* kill = std::get_if<task_event::Kill>(&input))
         return kill->no_shutdown_delay ? "kill now" : "kill";
     if (const auto* pause = std::get_if<task_event::Pause>(&input)) return pause->message;
@@ -129,7 +130,8 @@ TEST(AllocMachine, PersistsFirstAndErasesItsRecordLast) {
     EXPECT_EQ(h.evaluate(), "hooks running, report");
     EXPECT_EQ(h.step(Acknowledged{"running"}), "");
     h.spec.stop = true;
-    EXPECT_EQ(h.update(), "persist, hooks updated, hooks before-kill, web: kill");
+    EXPECT_EQ(h.update(), "persist, hooks updated, persist, web: no start");
+    EXPECT_EQ(h.evaluate(), "hooks before-kill, web: kill");
     h.task("web").killing = true;
     EXPECT_EQ(h.evaluate(), "report");
     h.dies("web");
@@ -185,7 +187,8 @@ TEST(AllocMachine, AStopBeforeTheStartInterruptsTheHooksAndIsNoFailure) {
     h.spec.stop = true;
     h.spec.shutdown_delay_ns = kHour;
     EXPECT_EQ(h.update(), "persist, hooks cancel");
-    EXPECT_EQ(h.step(HooksReady{"cancelled by a stop request"}), "after: resume, web: resume");
+    EXPECT_EQ(h.step(HooksReady{"cancelled by a stop request"}),
+              "after: resume, web: resume, persist, web: no start");
     EXPECT_EQ(h.evaluate(), "after: kill, web: kill") << "there is nothing to clean up after";
 }
 
@@ -221,9 +224,9 @@ TEST(AllocMachine, TheShutdownDelaySurvivesAnAgentRestart) {
     h.run();
     h.spec.stop = true;
     h.spec.shutdown_delay_ns = 30 * kSecond;
-    EXPECT_EQ(h.update(),
-              "persist, hooks updated, hooks before-kill, persist, "
-              "web: Waiting for shutdown_delay of 30s before killing the task.");
+    EXPECT_EQ(h.update(), "persist, hooks updated, persist, web: no start");
+    EXPECT_EQ(h.evaluate(),
+              "hooks before-kill, web: Waiting for shutdown_delay of 30s before killing the task., persist");
     EXPECT_EQ(h.evaluate(), "report, timer 30s");
     h.now += 10 * kSecond;
     h.restart();
@@ -244,7 +247,8 @@ TEST(AllocMachine, MaxRunDurationCountsFromTheFirstStartAndIsNoFailure) {
     h.restart();
     h.step(HooksReady{});
     EXPECT_EQ(h.evaluate(), "hooks running, report, timer 40s");
-    EXPECT_EQ(h.after(40 * kSecond), "persist, hooks before-kill, web: kill");
+    EXPECT_EQ(h.after(40 * kSecond), "persist, persist, web: no start");
+    EXPECT_EQ(h.evaluate(), "hooks before-kill, web: kill");
     h.dies("web", true);
     EXPECT_EQ(h.machine.status({h.task("web")}),
               (ClientStatus{"complete", "allocation exceeded max_run_duration"}));
@@ -359,6 +363,7 @@ TEST(AllocMachine, RecreatesNothingWhileStopping) {
     h.run();
     h.spec.stop = true;
     h.update();
+    h.evaluate();
     h.task("a").killing = h.task("b").killing = true;
     EXPECT_EQ(h.step(HooksLost{"The network is gone"}), "answer 'The network is gone', report");
 }
@@ -455,7 +460,8 @@ TEST(AllocMachine, AClockStepDoesNotCountAsRunTime) {
         h.step(HooksReady{});
         EXPECT_EQ(h.evaluate(), "hooks running, report, timer 40s");
         h.machine.follow_clock("b2", h.now, h.now);  // a reboot is no step
-        EXPECT_EQ(h.after(40 * kSecond), "persist, hooks before-kill, web: kill");
+        EXPECT_EQ(h.after(40 * kSecond), "persist, persist, web: no start");
+        EXPECT_EQ(h.evaluate(), "hooks before-kill, web: kill");
     }
 }
 

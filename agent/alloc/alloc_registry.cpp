@@ -17,20 +17,10 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/csi.h"
-#include "model/gangs.h"
 #include "model/migration_hold.h"
 #include "model/status.h"
 
 namespace drover::agent {
-namespace {
-
-std::string gang_key(const model::Allocation& alloc) {
-    if (!model::recovers_together(alloc.job(), alloc.task_group())) return "";
-    return fmt::format("{}/{}/{}", alloc.namespace_(), alloc.job_id(),
-                       model::find_group(alloc.job(), alloc.task_group())->gang());
-}
-
-}  // namespace
 
 AllocRegistry::AllocRegistry(const AllocRunner::Deps& deps, CollectRules rules, Report report)
     : deps_(deps),
@@ -82,7 +72,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         entry.terminal_mono_ns = mono_now() - std::max<int64_t>(0, unix_now() - entry.terminal_at_ns);
         if (entry.terminal && one.alloc->acknowledged()) ended_.emplace(entry.terminal_at_ns, id);
         entry.mounts_for_others = model::runs_csi_node_plugin(alloc->job(), alloc->task_group());
-        entry.gang = gang_key(*alloc);
+        if (!entry.terminal) gate_.add_started(*alloc);
         entry.sticky = has_sticky_disk(*alloc);
         entry.batch = model::runs_to_completion(alloc->job().type());
         entry.namespace_name = alloc->namespace_();
@@ -145,16 +135,14 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
             continue;
         }
         found->second.index = index;
-        found->second.gang = gang_key(alloc);
         found->second.stopping = model::server_terminal(alloc);
-        found->second.urgent |= is_urgent_stop(alloc);
+        if (found->second.stopping) gate_.mark_stopping(alloc.id(), is_urgent_stop(alloc));
         auto shared = std::make_shared<const model::Allocation>(std::move(alloc));
         run_on(found->second.runner->strand(),
                [runner = found->second.runner, shared, update] { (*runner.*update)(shared); });
     }
     if (!on_hold_) destroy_unlisted();
-    release_stopped_waiters();
-    hurry_predecessors();
+    advance_gate();
     if (contacted_) return;
     contacted_ = true;
     for (auto& [id, entry] : entries_) {
@@ -182,28 +170,8 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     // it is adopted, and then ended.
     const bool ended = model::client_terminal(alloc) && alloc.client_status() != model::kAllocClientLost;
     const bool may_run = orphans_.contains(id) && !ended;
-    // What it replaces or preempts may run still, and its resources are held by this one until then: it ends
-    // after that has.
-    std::set<std::string> before(alloc.preempted_allocations().begin(), alloc.preempted_allocations().end());
-    std::vector<std::string> predecessors = {alloc.previous_allocation()};
-    for (const auto& one : alloc.handover().predecessors()) predecessors.push_back(one.alloc_id());
-    // When a gang restarts, a member may get the devices or ports of any earlier member on this node.
-    const auto gang = gang_key(alloc);
-    if (!gang.empty())
-        for (const auto& [other, entry] : entries_)
-            if (entry.stopping && entry.gang == gang) predecessors.push_back(other);
-    const auto has_ended = [this](const std::string& other) {
-        const auto found = entries_.find(other);
-        return found == entries_.end() || found->second.terminal;
-    };
-    for (const auto& [kept, seconds] : kept_)  // the servers do not know what these still use
-        if (!orphans_.contains(id)) before.insert(kept);
-    std::erase_if(before, has_ended);
-    std::erase_if(predecessors, has_ended);
-    before.insert(predecessors.begin(), predecessors.end());
-    const bool follows = !before.empty();
-    const std::string replaced = predecessors.empty() ? "" : predecessors.front();
-    if (model::terminal(alloc) && !may_run && !(follows && !model::client_terminal(alloc))) {
+    if (model::terminal(alloc) && !may_run &&
+        !(gate_.has_predecessor(alloc) && !model::client_terminal(alloc))) {
         ignored_[id] = index;
         if (!model::client_terminal(alloc)) {
             // Stopped before this client ever had it (or after its state was lost): nothing runs, and the
@@ -224,29 +192,22 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     Entry entry;
     entry.index = index;
     entry.stopping = model::server_terminal(alloc);
-    entry.urgent = is_urgent_stop(alloc);
+    StartGate::Ids dropped;
+    for (const auto& [kept, seconds] : kept_) dropped.insert(kept);
+    if (may_run) gate_.add_started(alloc);
+    auto text = may_run ? std::string() : gate_.add(alloc, dropped);
     if (const auto found = orphans_.find(id); found != orphans_.end()) {
         entry.orphans = std::move(found->second);
         orphans_.erase(found);
     }
     entry.mounts_for_others = model::runs_csi_node_plugin(alloc.job(), alloc.task_group());
-    entry.gang = gang;
     entry.sticky = has_sticky_disk(alloc);
     entry.batch = model::runs_to_completion(alloc.job().type());
     entry.namespace_name = alloc.namespace_();
     route_docker_tasks(deps_.client, alloc);
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
-    if (follows) {
-        for (const auto& other : before) waiters_.emplace(other, id);
-        entry.waits_for = std::move(before);
+    if (!text.empty()) {
         entry.runner->set_handover_wait(HandoverWait::Predecessor);
-        // One that it preempts is not named: it may be of a namespace that the reader of this event cannot
-        // see.
-        auto text = replaced.empty()
-                        ? "Waiting for the allocations that this one preempts to end"
-                        : fmt::format("Waiting for allocation {}, which this one replaces, to end",
-                                      short_id(replaced));
-        if (kept_.contains(*entry.waits_for.begin())) text = "Waiting for allocations that the restore stops";
         run_on(entry.runner->strand(),
                [runner = entry.runner, text = std::move(text)] { runner->report_wait(text); });
     } else {
@@ -348,41 +309,19 @@ void AllocRegistry::destroyed(const std::string& id) {
 }
 
 void AllocRegistry::release(const std::string& id) {
-    Lock lock(mutex_);
-    const auto [first, last] = waiters_.equal_range(id);
-    for (auto waiter = first; waiter != last; ++waiter) {
-        const auto found = entries_.find(waiter->second);
-        if (found == entries_.end() || found->second.waits_for.erase(id) == 0)
-            continue;  // destroyed meanwhile
-        if (found->second.waits_for.empty()) begin(found->second.runner, std::move(found->second.orphans));
-    }
-    waiters_.erase(first, last);
+    const Lock lock(mutex_);
+    gate_.remove(id);
+    advance_gate();
 }
 
-// An allocation that is stopped before it began ends at once. It waits only for predecessors that are
-// stopping too, since the servers account their resources to it.
-void AllocRegistry::release_stopped_waiters() {
-    std::erase_if(waiters_, [this](const auto& wait) {
-        const auto awaited = entries_.find(wait.first), waiter = entries_.find(wait.second);
-        if (awaited == entries_.end() || waiter == entries_.end()) return false;
-        auto& entry = waiter->second;
-        if (!entry.stopping || awaited->second.stopping) return false;
-        if (entry.waits_for.erase(wait.first) != 0 && entry.waits_for.empty())
-            begin(entry.runner, std::move(entry.orphans));
-        return true;
-    });
-}
-
-// A waiting allocation holds the resources of its predecessors, so preempting it must end them too.
-void AllocRegistry::hurry_predecessors() {
-    for (bool changed = true; std::exchange(changed, false);)
-        for (const auto& [awaited_id, waiter_id] : waiters_) {
-            const auto awaited = entries_.find(awaited_id), waiter = entries_.find(waiter_id);
-            if (awaited == entries_.end() || waiter == entries_.end()) continue;
-            if (!waiter->second.urgent || std::exchange(awaited->second.urgent, true)) continue;
-            changed = true;
-            run_on(awaited->second.runner->strand(), [runner = awaited->second.runner] { runner->hurry(); });
-        }
+void AllocRegistry::advance_gate() {
+    const auto decisions = gate_.advance();
+    for (const auto& id : decisions.start)
+        if (const auto found = entries_.find(id); found != entries_.end())
+            begin(found->second.runner, std::move(found->second.orphans));
+    for (const auto& id : decisions.hurry)
+        if (const auto found = entries_.find(id); found != entries_.end())
+            run_on(found->second.runner->strand(), [runner = found->second.runner] { runner->hurry(); });
 }
 
 // ---- reading

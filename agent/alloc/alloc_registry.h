@@ -16,6 +16,7 @@
 
 #include "agent/alloc/alloc_runner.h"
 #include "agent/alloc/instances.h"
+#include "agent/alloc/start_gate.h"
 #include "agent/logs/retained_logs.h"
 #include "agent/task/task_reaper.h"
 
@@ -88,10 +89,8 @@ class AllocRegistry {
     struct Entry {
         std::shared_ptr<AllocRunner> runner;
         uint64_t index = 0;     // AllocModifyIndex
-        std::set<std::string> waits_for;  // those it replaces or preempts here; begins when they have ended
         AllocRunner::Orphans orphans;
         bool stopping = false;  // the servers want it to end
-        bool urgent = false;    // its stop is urgent, or an urgent one waits for it
         bool terminal = false;
         int64_t terminal_at_ns = 0;
         int64_t terminal_mono_ns = 0;  // the same moment, unaffected by later clock steps
@@ -101,7 +100,6 @@ class AllocRegistry {
         bool mounts_for_others = false;  // it runs a storage plugin
         bool batch = false;              // or sysbatch
         std::string namespace_name;
-        std::string gang;  // identifies its gang, if that recovers together
 
         Role role() const { return mounts_for_others ? Role::StoragePlugin : Role::Workload; }
     };
@@ -116,8 +114,7 @@ class AllocRegistry {
     void release(const std::string& id);  // those that waited for it
     void destroy(Entry& entry);           // with the mutex held
     void destroy_unlisted();              // with the mutex held
-    void release_stopped_waiters();       // with the mutex held
-    void hurry_predecessors();            // with the mutex held
+    void advance_gate();                  // with the mutex held
     void collect_above(size_t keep);      // spares disks that a replacement needs
     bool is_above_disk_thresholds() const;
     void trim_retained();  // blocking
@@ -143,7 +140,7 @@ class AllocRegistry {
     // What may be collected, the oldest first: terminal, and the servers know. Without its record the next agent would
     // run one of which they do not know again.
     std::set<std::pair<int64_t, std::string>> ended_;
-    std::multimap<std::string, std::string> waiters_;     // waits_for -> who; may name some that do not wait any more
+    StartGate gate_;
     size_t destroying_ = 0;
     std::map<std::string, uint64_t> list_;     // as the servers sent it last
     std::map<std::string, uint64_t> ignored_;  // not run here, by AllocModifyIndex

@@ -44,10 +44,7 @@ void AllocRegistry::destroy(Entry& entry) {
     const auto& id = entry.runner->id();
     ended_.erase({entry.terminal_at_ns, id});
     // One that still waits for its turn has nothing but its runner; it begins, and ends at once.
-    if (!entry.waits_for.empty()) {
-        entry.waits_for.clear();
-        begin(entry.runner, {});
-    }
+    if (gate_.skip_wait(id)) begin(entry.runner, {});
     auto remove = [runner = entry.runner] { run_on(runner->strand(), [runner] { runner->destroy(); }); };
     if (!retained_->enabled() || !retains_logs(entry)) return remove();
     const RetainedLogs::Alloc alloc{id, entry.namespace_name, entry.index, entry.terminal_at_ns,

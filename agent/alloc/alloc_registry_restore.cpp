@@ -100,6 +100,7 @@ void AllocRegistry::stop_kept() {
     for (const auto& [id, seconds] : kept_) {
         auto& entry = entries_.at(id);
         if (entry.terminal || std::exchange(entry.stopping, true)) continue;
+        gate_.mark_stopping(id, false);
         log::info("client", "stopping an allocation that is not in the restored state; its files are kept",
                   {{"alloc_id", id}});
         run_on(entry.runner->strand(), [runner = entry.runner] {

@@ -253,7 +253,8 @@ void AllocRunner::keep_network_status() {
 // ---- what the servers hear
 
 void AllocRunner::perform(const alloc_action::Report&) {
-    auto update = new_update(machine_.status(views()));
+    auto update = new_update();
+    machine_.write_status(views(), *update);
     for (const auto& [name, task] : tasks_)
         (*update->mutable_task_states())[name] = task->machine().record().state();
     // On the host's network the status is empty rather than null, because API clients dereference it.
@@ -267,22 +268,18 @@ void AllocRunner::perform(const alloc_action::Report&) {
     callbacks_.changed(std::move(update));
 }
 
-std::unique_ptr<model::Allocation> AllocRunner::new_update(const ClientStatus& status) const {
+std::unique_ptr<model::Allocation> AllocRunner::new_update() const {
     auto update = std::make_unique<model::Allocation>();
     update->set_id(id_);
     update->set_namespace_(alloc_->namespace_());
     update->set_job_id(alloc_->job_id());
-    update->set_client_status(status.status);
-    update->set_client_description(status.description);
     return update;
 }
 
 model::Allocation AllocRunner::current() const {
     auto alloc = *alloc_;
     if (tasks_.empty() && !terminal()) return alloc;  // it has not begun
-    const auto status = machine_.status(views());
-    alloc.set_client_status(status.status);
-    alloc.set_client_description(status.description);
+    machine_.write_status(views(), alloc);
     for (const auto& [name, task] : tasks_)
         (*alloc.mutable_task_states())[name] = task->machine().record().state();
     return alloc;
@@ -292,7 +289,9 @@ void AllocRunner::report_wait(const std::string& why) {
     const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
     if (group == nullptr || !alloc_->task_states().empty()) return;  // the servers know more of them
     if (std::ranges::any_of(tasks_, [](const auto& task) { return task.second->machine().begun(); })) return;
-    auto update = new_update({std::string(model::kAllocClientPending), "No tasks have started"});
+    auto update = new_update();
+    update->set_client_status(std::string(model::kAllocClientPending));
+    update->set_client_description("No tasks have started");
     for (const auto& task : group->tasks()) {
         auto& state = (*update->mutable_task_states())[task.name()];
         if (const auto* runner = find(task.name())) {
@@ -349,15 +348,6 @@ void AllocRunner::force_update(std::shared_ptr<const model::Allocation> alloc) {
         acknowledged("");
         perform(alloc_action::Report{});
     }
-}
-
-// It fails, and does not complete: whenever the servers hear of it, they must not take its work for done.
-void AllocRunner::servers_silent(int64_t for_ns) {
-    const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
-    const int64_t patience = group ? group->disconnect().stop_on_client_after() : 0;
-    if (patience == 0 || for_ns < patience || terminal() || detached_) return;
-    for (auto& [name, task] : tasks_) task->input(task_event::Kill{{events::cut_off(unix_now(), patience)}});
-    evaluate_soon();
 }
 
 // The servers may not know the allocation any more, so nobody could force its stop.

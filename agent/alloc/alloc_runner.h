@@ -63,7 +63,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void force_update(std::shared_ptr<const model::Allocation> alloc);  // whatever its index
     model::Allocation current() const;  // alloc(), with its present client status and task states
     void server_contact() { input(alloc_event::ServerContact{}); }
-    void servers_silent(int64_t for_ns);  // again and again while it lasts
+    void servers_silent(int64_t for_ns) { input(alloc_event::ServersSilent{for_ns}); }
     void acknowledged(const std::string& client_status) { input(alloc_event::Acknowledged{client_status}); }
     // Ends every task, then removes directory, FIFOs and records; destroyed() is called at the end.
     void destroy();
@@ -151,7 +151,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     DiskUse disk_use() const;
     void start_measuring_disk();
     std::vector<TaskView> views() const;
-    std::unique_ptr<model::Allocation> new_update(const ClientStatus& status) const;
+    std::unique_ptr<model::Allocation> new_update() const;
     Status begun() const;  // Unavailable while its tasks cannot be asked yet
     void forward(const std::string& task, const TaskInput& event);
     // A callback that runs on the strand, unless this runner is gone or detached by then.

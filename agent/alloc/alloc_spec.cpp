@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "model/endings.h"
 #include "model/gang_lifecycle.h"
 #include "model/status.h"
 
@@ -57,6 +58,16 @@ bool is_urgent_stop(const model::Allocation& alloc) {
                                              alloc.client_status() == model::kAllocClientLost);
 }
 
+std::string awaited_allocation(const model::Allocation& alloc) {
+    for (const auto& predecessor : alloc.handover().predecessors())
+        if (predecessor.stopping()) return predecessor.alloc_id();
+    // A stop can show here before it reaches the allocation's state machine.
+    if (model::server_terminal(alloc))
+        return alloc.awaited_allocations().empty() ? alloc.previous_allocation()
+                                                   : alloc.awaited_allocations(0);
+    return alloc.handover().awaited().empty() ? "" : alloc.handover().awaited(0);
+}
+
 AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_timeout_ns) {
     AllocSpec spec;
     spec.stop = model::server_terminal(alloc);
@@ -74,8 +85,9 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_ti
     spec.shutdown_delay_ns = group->shutdown_delay();
     spec.max_run_duration_ns = model::alloc_time_limit(alloc, *group);
     if (alloc.has_gang()) spec.placed_at_ns = alloc.create_time();
-    spec.timed_out = alloc.desired_description() == model::kGangTimedOut;
+    spec.timed_out = model::stop_reason(alloc) == model::STOP_GANG_TIMED_OUT;
     spec.preempted = alloc.desired_status() == model::kAllocDesiredEvict;
+    spec.stop_on_client_after_ns = group->disconnect().stop_on_client_after();
     spec.warning_signal = group->warning().signal();
     spec.warning_before_ns = group->warning().before();
     spec.health = health_rules(alloc, *group);
@@ -100,7 +112,8 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     view.paused = machine.paused();
     view.by_operator = record.state().paused() == model::kPauseByOperator ||
                        record.state().paused() == model::kPauseOverruled;
-    view.steady = record.phase() == client::RUNNING && !record.restart_requested();
+    view.steady =
+        record.phase() == client::RUNNING && !record.restart_requested() && !machine.exited_earlier();
     view.attached = machine.attached();
     view.held = machine.holds_instance();
     view.rebooted = record.boot_id() != machine.spec().boot_id;
@@ -108,6 +121,10 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     view.in_setup = record.phase() == client::SETUP;
     view.recovering = machine.recovering();
     view.interruptible = machine.interruptible();
+    view.signalled = record.signalled();
+    const auto cause = model::end_cause(record.state());
+    view.succeeded = cause == model::END_SUCCEEDED;
+    view.interrupted = cause == model::END_INTERRUPTED;
     if (const auto warned = record.hooks().find(kWarningStateKey); warned != record.hooks().end())
         view.warned = warned->second;
     return view;

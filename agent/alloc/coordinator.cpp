@@ -99,6 +99,16 @@ bool all_dead(const std::vector<TaskView>& tasks) {
     return std::all_of(tasks.begin(), tasks.end(), [](const TaskView& task) { return task.dead; });
 }
 
+bool work_succeeded(const std::vector<TaskView>& tasks) {
+    const bool has_leader = std::ranges::any_of(tasks, &TaskView::leader);
+    const bool has_main = std::ranges::count(tasks, TaskRole::Main, &TaskView::role) > 0;
+    return std::ranges::all_of(tasks, [&](const TaskView& task) {
+        if (has_leader) return !task.leader || task.succeeded;
+        return task.succeeded ||
+               (has_main ? task.role != TaskRole::Main : is_sidecar(task) || task.role == TaskRole::Poststop);
+    });
+}
+
 Coordination coordinate(const std::vector<TaskView>& tasks, Wanted wanted) {
     Coordination out;
     const auto reason = reason_to_end(tasks, wanted);

@@ -33,6 +33,9 @@ struct TaskView {
     bool recovering = false;     // the driver has not confirmed yet that it still runs
     bool interruptible = false;  // see TaskMachine::interruptible()
     std::string warned = {};     // the key of the last stop warning that it was sent
+    bool signalled = false;      // no exit of this instance is a success any more
+    bool succeeded = false;      // it exited with 0 before it was told to stop
+    bool interrupted = false;    // it failed through no fault of its own
 };
 
 struct KillOrder {
@@ -67,6 +70,9 @@ bool is_ending(const std::vector<TaskView>& tasks, Wanted wanted);
 std::vector<std::string> next_to_end(const std::vector<TaskView>& tasks);
 
 bool all_dead(const std::vector<TaskView>& tasks);
+// Returns true if the leader task, or else every main task, has succeeded. Without either, the prestart and
+// poststart tasks count.
+bool work_succeeded(const std::vector<TaskView>& tasks);
 
 // "pending" "running" "complete" "failed" and its description. The servers give an allocation's ports, devices and
 // memory away when it has failed, so it has not before every task that holds some of them is dead.

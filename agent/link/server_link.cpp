@@ -8,6 +8,7 @@
 #include <set>
 
 #include "agent/common/strand.h"
+#include "agent/link/fetched_allocs.h"
 #include "agent/link/node_credentials.h"
 #include "agent/link/update_batch.h"
 #include "base/backoff.h"
@@ -161,6 +162,12 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         after(silence_timer, ttl + kSecond, &Impl::tell_silence);
     }
 
+    // New work shows that the servers are back. It must not be stopped while the next heartbeat backs off.
+    void resume_heartbeats() {
+        if (beat_timer.cancel() > 0) beat();
+        after(silence_timer, 2 * kSecond, &Impl::tell_silence);
+    }
+
     void tell_silence() {
         if (callbacks.silent && mono_now() > answer_due) callbacks.silent(mono_now() - answer_due);
         after(silence_timer, kSecond, &Impl::tell_silence);
@@ -235,14 +242,6 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
             });
     }
 
-    // Moves it from `ids` to `fetched`, unless it is older than the list says.
-    static void keep_if_wanted(model::Allocation& alloc, const std::map<std::string, uint64_t>& list,
-                               std::vector<std::string>& ids, std::vector<model::Allocation>& fetched) {
-        const auto listed = list.find(alloc.id());
-        if (listed == list.end() || alloc.alloc_modify_index() < listed->second) return;
-        if (std::erase(ids, alloc.id()) > 0) fetched.push_back(std::move(alloc));
-    }
-
     // The leader may be a moment behind the server that has given the list, so it waits for the newest
     // change.
     void fetch(std::map<std::string, uint64_t> list, uint64_t seen, std::vector<std::string> ids,
@@ -276,6 +275,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         watch_backoff.reset();
         index = seen;
         listed = std::move(list);
+        if (!allocs.empty() && registered && !complaints.empty()) resume_heartbeats();
         callbacks.apply(listed, std::move(allocs));
         if (!std::exchange(applied, true)) flush();  // what was held back until the servers' view was known
         watch();

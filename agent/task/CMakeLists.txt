@@ -8,6 +8,7 @@ drover_room(NAME agent_task_machine ROOM agent PCH FULL DEPS base model LIBS dro
     task_machine_retry.cpp
     task_machine_shutdown.cpp
     task_machine_stop.cpp
+    task_spec.cpp
 )
 drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
   SRCS
@@ -64,7 +65,6 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     task_recover.cpp
     task_runner.cpp
     task_scope.cpp
-    task_spec.cpp
     task_stop.cpp
     task_stats.cpp
     task_waits.cpp

@@ -207,11 +207,9 @@ model::TaskEvent reconnected(int64_t now_ns) {
 }
 
 model::TaskEvent cut_off(int64_t now_ns, int64_t silent_ns) {
-    auto event =
-        make(now_ns, "Disconnected",
-             fmt::format("No server has answered for {} (stop_on_client_after)", format_duration(silent_ns)));
-    event.set_fails_task(true);
-    return event;
+    return make(
+        now_ns, "Disconnected",
+        fmt::format("No server has answered for {} (stop_on_client_after)", format_duration(silent_ns)));
 }
 
 model::TaskEvent restore_failed(int64_t now_ns, std::string_view why) {

@@ -3,6 +3,7 @@
 
 #include "agent/task/events.h"
 #include "base/clock.h"
+#include "model/interruption.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -16,6 +17,10 @@ constexpr std::string_view kRunning = "running";
 constexpr std::string_view kDead = "dead";
 
 constexpr const char* kRebooted = "the machine was restarted";
+
+bool is_clean(const client::ExitResult& exit) {
+    return exit.exit_code() == 0 && exit.signal() == 0 && exit.error().empty();
+}
 
 }  // namespace
 
@@ -56,7 +61,7 @@ bool TaskMachine::holds_instance() const {
 
 void TaskMachine::on(const task_event::GateOpened& gate) {
     if (record_.phase() != client::WAITING) return;
-    record_.set_interrupted(gate.for_shutdown);
+    request(gate.for_shutdown ? StopRequest::RunForShutdown : StopRequest::None);
     show(events::task_setup(tick_.now_ns, "Building Task Directory"));
     begin_setup();
 }
@@ -66,6 +71,8 @@ void TaskMachine::begin_setup() {
     if (paused()) return enter(client::WAITING);
     enter(client::SETUP);
     record_.clear_exit();
+    record_.clear_signalled();
+    exited_earlier_ = false;
     record_.clear_handle();
     record_.clear_network();
     record_.clear_devices();
@@ -155,6 +162,7 @@ void TaskMachine::on(const task_event::Restarted&) {
         case client::DEAD:
             break;
         case client::SETUP:
+            if (record_.kill()) return die();
             if (record_.interrupted()) return await_next_agent();
             begin_setup();
             break;
@@ -235,7 +243,8 @@ void TaskMachine::on(const task_event::RecoverFailed& failed) {
                 kLostStartsMax, failed.error);
             show(events::driver_failure(tick_.now_ns, message));
         }
-        record_.set_restart_requested(again);
+        if (!record_.kill() && !record_.interrupted() && again != record_.restart_requested())
+            request(again ? StopRequest::Restart : StopRequest::None);
         record_.set_start_failed(true);
         end_instance();
         return;
@@ -304,6 +313,12 @@ void TaskMachine::on(const task_event::Exited& exited) {
     link_ = Link::None;
     driver_problem_.reset();
     *record_.mutable_exit() = exited.exit;
+    // A shutdown may cause an exit indirectly, by stopping a task that this one works with.
+    if ((record_.phase() == client::STOPPING && record_.stop_delayed()) || record_.interrupted() ||
+        (shutting_down_ && !exited_earlier_))
+        record_.set_signalled(true);
+    if (is_clean(exited.exit) && !record_.signalled() && !failed())
+        record_.mutable_state()->set_end_cause(model::END_SUCCEEDED);
     show(events::terminated(tick_.now_ns, exited.exit));
     end_instance();
 }
@@ -332,21 +347,22 @@ void TaskMachine::on(const task_event::Destroyed&) {
 }
 
 void TaskMachine::decide() {
+    const bool lost = !record_.last_error().empty();
+    if (start_forbidden_ && !succeeded() && (lost || record_.signalled())) request(StopRequest::Kill);
     if (record_.kill()) return die();
     if (record_.interrupted()) return end_for_shutdown();
-    const bool lost = !record_.last_error().empty();
     record_.clear_last_error();
-    const bool failure = record_.restart_counts();
-    record_.set_restart_counts(false);
-    const bool await_turn = record_.await_turn();  // after a failure it begins when the policy says so
-    record_.set_await_turn(false);
-    if (record_.restart_requested() && !failure) {
+    const auto requested = stop_request(record_);
+    const bool failure = record_.restart_counts();  // the task then starts when the policy says so
+    request(StopRequest::None);
+    const bool finished =
+        succeeded() && !spec_.restart.on_success && paused();  // before the pause took effect
+    if (requested != StopRequest::None && !failure && !finished && !start_forbidden_) {
         const bool retry_start = record_.start_failed();
-        record_.set_restart_requested(false);
         if (shutting_down_) record_.set_awaits_server(true);
         if (!retry_start && !paused() && !shutting_down_) show(events::restarting(tick_.now_ns, 0, ""));
         show_state(kPending);
-        if (await_turn)
+        if (requested == StopRequest::RestartAll)
             enter(client::WAITING);
         else
             begin_setup();
@@ -354,12 +370,8 @@ void TaskMachine::decide() {
         actions_.emplace_back(task_action::Report{});
         return;
     }
-    const auto& exit = record_.exit();
-    record_.set_restart_requested(false);
-    const bool success = !failure && !record_.start_failed() && exit.exit_code() == 0 && exit.signal() == 0 &&
-                         exit.error().empty();
-    // The shutdown may have caused the exit indirectly, by stopping a task that this one works with.
-    if (shutting_down_ && !exited_earlier_) {
+    const bool success = !failure && !record_.start_failed() && is_clean(record_.exit());
+    if (!start_forbidden_ && ((shutting_down_ && !exited_earlier_) || (record_.signalled() && !failure))) {
         show(events::interrupted(tick_.now_ns, spec_.requeue));
         return end_for_shutdown();
     }
@@ -375,11 +387,13 @@ void TaskMachine::decide() {
     record_.set_window_count(window.count);
     switch (decision.verdict) {
         case RestartVerdict::Done:
+            if (success) record_.mutable_state()->set_end_cause(model::END_SUCCEEDED);
             return die();
         case RestartVerdict::Fail:
             show(events::not_restarting(tick_.now_ns, decision.reason));
             return die();
         case RestartVerdict::Restart:
+            if (start_forbidden_) return die();
             enter(client::DELAY);
             record_.set_resume_at_ns(tick_.now_ns + decision.delay_ns);
             show_state(kPending);
@@ -395,7 +409,13 @@ void TaskMachine::die() {
     if (record_.kill() && record_.phase() != client::DEAD)
         show(events::killed(tick_.now_ns, record_.last_error()));
     enter(client::DEAD);
-    record_.set_interrupted(false);
+    if (!record_.kill()) request(StopRequest::None);
+    if (failed())
+        record_.mutable_state()->set_end_cause(record_.state().end_cause() == model::END_INTERRUPTED
+                                                   ? model::END_INTERRUPTED
+                                                   : model::END_FAILED);
+    else if (!succeeded())
+        record_.mutable_state()->set_end_cause(model::END_STOPPED);
     link_ = Link::None;
     show_state(kDead);
     record_.mutable_state()->clear_paused();
@@ -435,6 +455,8 @@ void TaskMachine::on(const task_event::Abort& abort) {
 
 void TaskMachine::show(model::TaskEvent event) {
     if (spec_.redact) events::redact(event, spec_.redact);
+    if (event.details().contains(std::string(model::kInterruptedDetail)))
+        record_.mutable_state()->set_end_cause(model::END_INTERRUPTED);
     events::append(*record_.mutable_state(), std::move(event));
 }
 

@@ -30,6 +30,7 @@
 #include <vector>
 
 #include "agent/task/restart_policy.h"
+#include "agent/task/stop_request.h"
 #include "proto/client/state.pb.h"
 
 namespace drover::agent {
@@ -79,7 +80,7 @@ struct StartUnknown {};  // the driver died during StartTask
 struct Recovered {
     std::string build;  // of the plugin that has it now; empty: not known
     client::NetworkOverride network = {};  // used only if the response to StartTask was lost
-    bool exited = false;                   // reported only during the node's shutdown
+    bool exited = false;                   // reported for batch tasks, and during the node's shutdown
 };
 struct RecoverFailed {
     std::string error;
@@ -116,6 +117,8 @@ struct StopFailed {
     Retry retry = Retry::No;
     bool answered = true;  // false if the plugin died or the call timed out
 };
+struct ForbidStart {};  // its allocation is stopping: a running instance may finish, but none starts
+struct Preempted {};    // it is about to get the warning, after which no exit is a success
 struct Kill {
     std::vector<model::TaskEvent> reasons;  // shown before "Killing"
     bool no_shutdown_delay = false;
@@ -154,16 +157,15 @@ struct Abort {
 };  // the allocation could not be set up: dead and failed, never started
 }  // namespace task_event
 
-using TaskInput =
-    std::variant<task_event::Restarted, task_event::GateOpened, task_event::SetupDone,
-                 task_event::SetupFailed, task_event::Started, task_event::StartFailed,
-                 task_event::StartUnknown, task_event::Recovered, task_event::RecoverFailed,
-                 task_event::RecoverRefused, task_event::DriverLost, task_event::DriverReady,
-                 task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
-                 task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal,
-                 task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort,
-                 task_event::NodeShutdown, task_event::Interrupt, task_event::Unreachable, task_event::Listed,
-                 task_event::DestroyFailed, task_event::AllowAbandon, task_event::Reachability>;
+using TaskInput = std::variant<
+    task_event::Restarted, task_event::GateOpened, task_event::SetupDone, task_event::SetupFailed,
+    task_event::Started, task_event::StartFailed, task_event::StartUnknown, task_event::Recovered,
+    task_event::RecoverFailed, task_event::RecoverRefused, task_event::DriverLost, task_event::DriverReady,
+    task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
+    task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal, task_event::ServerContact,
+    task_event::Note, task_event::Remember, task_event::Abort, task_event::NodeShutdown,
+    task_event::Interrupt, task_event::Unreachable, task_event::Listed, task_event::DestroyFailed,
+    task_event::AllowAbandon, task_event::Reachability, task_event::ForbidStart, task_event::Preempted>;
 
 // ---- actions, to be performed in order
 
@@ -258,6 +260,7 @@ class TaskMachine {
     }
     const std::optional<Problem>& problem() const { return problem_ ? problem_ : driver_problem_; }
     bool shutting_down() const { return shutting_down_; }
+    bool exited_earlier() const { return exited_earlier_; }
     // Returns true if an instance may be running, and nothing has stopped it for good or for the shutdown.
     bool interruptible() const;
     // The machine was restarted since: whatever driver is asked, it does not run any more.
@@ -283,6 +286,8 @@ class TaskMachine {
     void on(const task_event::Destroyed&);
     void on(const task_event::TimerFired&);
     void on(const task_event::StopFailed&);
+    void on(const task_event::ForbidStart&);
+    void on(const task_event::Preempted&);
     void on(const task_event::Kill&);
     void on(const task_event::Restart&);
     void on(const task_event::Pause&);
@@ -313,7 +318,9 @@ class TaskMachine {
     void end_instance();  // EXITED: report, store, destroy
     void decide();        // what follows EXITED
     void die();
-    bool stops_for_shutdown() const { return record_.interrupted() && record_.restart_requested(); }
+    bool stops_for_shutdown() const { return stop_request(record_) == StopRequest::Shutdown; }
+    void request(StopRequest stop) { set_stop_request(record_, stop); }
+    bool succeeded() const { return record_.state().end_cause() == model::END_SUCCEEDED; }
     void await_next_agent();
     void end_for_shutdown();
     void fail_without_requeue(std::string_view cause);
@@ -346,7 +353,8 @@ class TaskMachine {
     bool setup_running_ = false;
     bool server_contacted_ = false;
     bool shutting_down_ = false;
-    bool exited_earlier_ = false;  // before the shutdown began
+    bool start_forbidden_ = false;
+    bool exited_earlier_ = false;  // before it was recovered, or before the shutdown began
 
     Tick tick_;  // of the step under way
     TaskActions actions_;

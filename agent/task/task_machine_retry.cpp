@@ -27,6 +27,8 @@ void TaskMachine::enter(client::TaskPhase phase) {
     if (phase != record_.phase()) clear_problem();
     if (phase != client::RUNNING && phase != client::STOPPING && phase != client::EXITED)
         driver_problem_.reset();
+    if (phase == client::WAITING || phase == client::SETUP || phase == client::DELAY)
+        record_.mutable_state()->clear_end_cause();
     record_.set_phase(phase);
 }
 

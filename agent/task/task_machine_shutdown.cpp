@@ -19,10 +19,11 @@ void TaskMachine::on(const task_event::NodeShutdown&) {
 }
 
 void TaskMachine::on(const task_event::Interrupt& interrupt) {
+    if (holds_instance() && record_.phase() != client::EXITED && !exited_earlier_)
+        record_.set_signalled(true);
     if (interruptible()) {
         show(events::interrupted(tick_.now_ns, spec_.requeue));
-        record_.set_interrupted(true);
-        record_.set_restart_requested(true);
+        request(StopRequest::Shutdown);
         record_.set_no_shutdown_delay(interrupt.no_shutdown_delay);
         stop_when_possible();
         if (record_.phase() == client::STARTING && link_ == Link::None) stop_start();
@@ -36,7 +37,6 @@ void TaskMachine::end_for_shutdown() {
 }
 
 void TaskMachine::fail_without_requeue(std::string_view cause) {
-    record_.set_restart_requested(false);
     show(events::not_requeued(tick_.now_ns, cause));
     die();
 }
@@ -44,10 +44,7 @@ void TaskMachine::fail_without_requeue(std::string_view cause) {
 void TaskMachine::await_next_agent() {
     enter(client::WAITING);
     record_.set_awaits_server(true);
-    record_.set_interrupted(false);
-    record_.set_restart_requested(false);
-    record_.set_restart_counts(false);
-    record_.set_await_turn(false);
+    request(StopRequest::None);
     record_.set_no_shutdown_delay(false);
     record_.clear_last_error();
     show_state(model::kTaskStatePending);

@@ -14,6 +14,16 @@ constexpr int64_t kStopRetryNs = 5 * kSecond;
 
 }  // namespace
 
+void TaskMachine::on(const task_event::ForbidStart&) {
+    start_forbidden_ = true;
+    if (!holds_instance() || (record_.phase() == client::STARTING && !recovering())) on(task_event::Kill{});
+}
+
+void TaskMachine::on(const task_event::Preempted&) {
+    record_.set_signalled(true);
+    persist();
+}
+
 void TaskMachine::on(const task_event::Kill& kill) {
     if (record_.phase() == client::DEAD) return;
     if (record_.kill()) {
@@ -21,11 +31,8 @@ void TaskMachine::on(const task_event::Kill& kill) {
         return;
     }
     for (const auto& reason : kill.reasons) show(reason);
-    record_.set_kill(true);
+    request(StopRequest::Kill);
     record_.set_no_shutdown_delay(kill.no_shutdown_delay);
-    record_.set_restart_requested(false);
-    record_.set_restart_counts(false);
-    record_.set_await_turn(false);
     switch (record_.phase()) {
         case client::WAITING:
         case client::DELAY:
@@ -64,13 +71,14 @@ void TaskMachine::on(const task_event::Kill& kill) {
 void TaskMachine::on(const task_event::Restart& restart) {
     const auto phase = record_.phase();
     const bool ended = phase == client::DELAY || (phase == client::DEAD && restart.all);
-    if (phase != client::RUNNING && !ended) return;
+    if (start_forbidden_ || (!ended && (phase != client::RUNNING || record_.kill() || record_.interrupted())))
+        return;
     show(events::restart_signaled(tick_.now_ns, restart.reason));
-    record_.set_restart_requested(true);
-    record_.set_await_turn(restart.all);
-    record_.set_restart_counts(restart.counts && phase == client::RUNNING);
+    if (restart.counts && !ended)
+        request(restart.all ? StopRequest::RestartAllAsFailure : StopRequest::RestartAsFailure);
+    else
+        request(restart.all ? StopRequest::RestartAll : StopRequest::Restart);
     if (ended) {
-        record_.set_kill(false);
         record_.mutable_state()->set_failed(false);
         record_.mutable_state()->clear_finished_at();
         record_.set_start_failed(false);
@@ -85,8 +93,9 @@ void TaskMachine::on(const task_event::Pause& pause) {
     show(paused() ? events::pausing(tick_.now_ns, pause.message)
                   : events::resuming(tick_.now_ns, pause.message));
     const auto phase = record_.phase();
-    if (paused() && (phase == client::STARTING || phase == client::RUNNING))
-        record_.set_restart_requested(true);
+    if (paused() && (phase == client::STARTING || phase == client::RUNNING) &&
+        stop_request(record_) == StopRequest::None)
+        request(StopRequest::Restart);
     stop_when_possible();
 }
 
@@ -104,6 +113,7 @@ void TaskMachine::stop_when_possible() {
 
 // RUNNING or STOPPING, attached: shows the intention, waits for the shutdown delay, then asks the driver.
 void TaskMachine::begin_stop() {
+    if (exited_earlier_) return persist();  // its exit is about to be reported
     const bool first = record_.phase() != client::STOPPING;
     enter(client::STOPPING);
     stop_attempts_ = 0;
@@ -128,11 +138,12 @@ void TaskMachine::begin_stop() {
 void TaskMachine::skip_shutdown_delay() {
     record_.set_no_shutdown_delay(true);
     if (record_.phase() != client::STOPPING || record_.stop_delayed()) return;
+    if (link_ != Link::Attached || exited_earlier_) return persist();  // no signal is sent now
     record_.set_stop_delayed(true);
     show(events::skipping_shutdown_delay(tick_.now_ns, spec_.shutdown_delay_ns));
     persist();
     actions_.emplace_back(task_action::Report{});
-    if (link_ == Link::Attached) send_stop();
+    send_stop();
 }
 
 void TaskMachine::send_stop() {
@@ -159,7 +170,9 @@ void TaskMachine::on(const task_event::TimerFired&) {
                (link_ == Link::None || link_ == Link::Recovering)) {
         stop_start();
     } else if (record_.phase() == client::STOPPING && link_ == Link::Attached && stop_due) {
+        const bool first = !record_.stop_delayed();
         record_.set_stop_delayed(true);
+        if (first) persist();  // the next agent must know that the task was signalled
         send_stop();
     }
 }

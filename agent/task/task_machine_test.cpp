@@ -132,7 +132,7 @@ TEST(TaskMachine, ShutdownDelayIsWaitedForOnce) {
     life.run();
     EXPECT_EQ(life.step(Kill{}), "persist STOPPING, report, timer 3s");
     EXPECT_EQ(life.last(), "Waiting for shutdown_delay of 3s before killing the task.");
-    EXPECT_EQ(life.step(TimerFired{}), "stop SIGINT 5s");
+    EXPECT_EQ(life.step(TimerFired{}), "persist STOPPING, stop SIGINT 5s");
     EXPECT_EQ(life.step(Kill{{}, true}), "");  // it is over
 }
 

@@ -11,6 +11,7 @@
 #include "agent/task/task_reaper.h"
 #include "agent/task/task_runner.h"
 #include "base/log.h"
+#include "model/status.h"
 
 namespace drover::agent {
 
@@ -121,19 +122,23 @@ int64_t TaskRunner::earlier_shutdown_ns() const {
 }
 
 // Inspects the task in two cases. If the response to StartTask never arrived, the task's address is needed.
-// Around a shutdown, it matters whether the task had exited before.
+// For a batch task, and around a shutdown, it matters whether the task has already exited.
 void TaskRunner::finish_recovery(Driver& driver, const std::string& build) {
     const int64_t shutdown_ns = earlier_shutdown_ns();
-    if (record().phase() != client::STARTING && !machine_->shutting_down() && shutdown_ns == 0)
+    if (record().phase() != client::STARTING && !machine_->shutting_down() && shutdown_ns == 0 &&
+        !model::runs_to_completion(alloc_->job().type()))
         return input(task_event::Recovered{build});
     auto answered = on_strand([build, shutdown_ns](TaskRunner& self, Result<sdk::TaskStatus> status) {
         const bool exited = status && status->state == sdk::TaskState::Exited;
         // A driver that does not know the time of the exit cannot show that it was the task's own.
         const bool before_shutdown =
             exited && status->completed_unix_ns > 0 && status->completed_unix_ns < shutdown_ns;
-        if (shutdown_ns != 0 && !before_shutdown) self.input(task_event::Interrupt{true});
-        self.input(task_event::Recovered{build, network_record(status ? status->network : std::nullopt),
-                                         exited && self.machine_->shutting_down()});
+        // Without the systemd units, the only trace of a shutdown is the SIGTERM that init sends to all
+        // processes.
+        const bool terminated = exited && status->attributes.contains("shim_terminated");
+        if (terminated || (shutdown_ns != 0 && !before_shutdown)) self.input(task_event::Interrupt{true});
+        self.input(
+            task_event::Recovered{build, network_record(status ? status->network : std::nullopt), exited});
     });
     driver.inspect_task(machine_->record().task_id(), std::move(answered));
 }

@@ -11,6 +11,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     diff.cpp
     diff_annotate.cpp
     diff_schema.cpp
+    endings.cpp
     expression_budget.cpp
     feature_level.cpp
     field_path.cpp
@@ -59,6 +60,7 @@ drover_test(NAME model PCH FULL LABEL golden DEPS model
     ${CMAKE_SOURCE_DIR}/tests/support/json_diff.cpp
     connect_test.cpp
     cron_test.cpp
+    endings_test.cpp
     expression_budget_test.cpp
     feature_level_test.cpp
     filter_test.cpp

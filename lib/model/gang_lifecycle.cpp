@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/clock.h"
+#include "model/endings.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -13,17 +14,6 @@ namespace {
 // Caps the limit, so that adding it to a time cannot overflow.
 int64_t capped_time_limit(const TaskGroup& group) {
     return std::min(group.max_run_duration(), kHour * 24 * 365 * 100);
-}
-
-bool exited_successfully(const Allocation& alloc, const Task& task) {
-    const auto found = alloc.task_states().find(task.name());
-    if (found == alloc.task_states().end() || found->second.failed()) return false;
-    const TaskEvent* exit = nullptr;
-    for (const auto& event : found->second.events()) {
-        if (event.type() == "Killing") return false;
-        if (event.type() == "Terminated") exit = &event;
-    }
-    return found->second.state() == kTaskStateDead && exit && exit->exit_code() == 0 && exit->signal() == 0;
 }
 
 }  // namespace
@@ -46,18 +36,11 @@ bool main_tasks_succeeded(const Allocation& alloc, const TaskGroup& group) {
     bool any = false;
     for (const auto& task : group.tasks()) {
         if (has_leader ? !task.leader() : !task.lifecycle().hook().empty()) continue;
-        if (!exited_successfully(alloc, task)) return false;
+        const auto found = alloc.task_states().find(task.name());
+        if (found == alloc.task_states().end() || end_cause(found->second) != END_SUCCEEDED) return false;
         any = true;
     }
     return any;
-}
-
-bool succeeded_as_leader(const Allocation& alloc, const TaskGroup& group) {
-    if (alloc.client_status() != kAllocClientComplete || alloc.client_description() == kTimeLimitExceeded)
-        return false;
-    // A task that is warned of its preemption may save its work and exit with 0.
-    if (alloc.desired_status() == kAllocDesiredEvict) return false;
-    return !server_terminal(alloc) || main_tasks_succeeded(alloc, group);
 }
 
 }  // namespace drover::model

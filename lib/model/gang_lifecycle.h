@@ -11,12 +11,6 @@ namespace drover::model {
 inline constexpr std::string_view kCompletionAll = "all";
 inline constexpr std::string_view kCompletionLeader = "leader";
 
-// The client description of an allocation that reached its time limit.
-inline constexpr std::string_view kTimeLimitExceeded = "allocation exceeded max_run_duration";
-// The desired descriptions of the members that the scheduler stops when their gang ends.
-inline constexpr std::string_view kGangTimedOut = "alloc was stopped because its gang reached its time limit";
-inline constexpr std::string_view kGangCompleted = "alloc was stopped because rank 0 of its gang succeeded";
-
 // Returns the shortest max_run_duration of the gang's groups, or 0 if none has one.
 int64_t gang_time_limit(const Job& job, std::string_view gang);
 
@@ -26,9 +20,5 @@ int64_t alloc_time_limit(const Allocation& alloc, const TaskGroup& group);
 
 // Returns true if the leader task, or else every main task, has exited with 0 without being told to stop.
 bool main_tasks_succeeded(const Allocation& alloc, const TaskGroup& group);
-
-// Returns true if the allocation has completed its work, even if a stop crossed its report. It must have its
-// task states.
-bool succeeded_as_leader(const Allocation& alloc, const TaskGroup& group);
 
 }  // namespace drover::model

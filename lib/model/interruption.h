@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Batch allocations that fail through no fault of their own: a device failed, or the node shut down.
+// Batch allocations that fail through no fault of their own: a device failed, or the node shut down or was
+// cut off.
 #pragma once
 #include <string_view>
 
 #include "model/fwd.h"
 
 namespace drover::model {
-
-class RescheduleTracker;
 
 // The key in a task event's details that marks an interruption. Its value is "true".
 inline constexpr std::string_view kInterruptedDetail = "interrupted";
@@ -21,8 +20,5 @@ bool ended_by_interruption(const Allocation& alloc);
 // Returns true if the allocation is replaced at once, without using a reschedule attempt. This happens only
 // a few times, because a program that causes device faults would otherwise disable every device.
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group);
-
-// Records one more such replacement.
-void count_requeue_after_fault(RescheduleTracker& tracker);
 
 }  // namespace drover::model

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "model/endings.h"
 #include "model/interruption.h"
 #include "model/status.h"
 
@@ -16,19 +17,15 @@ namespace drover::model {
 template <class Alloc>
 std::string describe_interruption(const Alloc& alloc) {
     if (alloc.desired_status() == kAllocDesiredEvict)
-        return alloc.desired_description().ends_with("guaranteed quota")
-                   ? "another namespace reclaimed its guaranteed quota"
-                   : "a job of higher priority needed its resources";
+        return stop_reason(alloc) == STOP_QUOTA_RECLAIMED ? "another namespace reclaimed its guaranteed quota"
+                                                          : "a job of higher priority needed its resources";
     // A node that returns reports its lost allocations as complete.
-    if (alloc.client_status() == kAllocClientLost || alloc.desired_description().ends_with("node is down"))
+    if (alloc.client_status() == kAllocClientLost || stop_reason(alloc) == STOP_NODE_LOST)
         return fmt::format("node {:?} went down", alloc.node_name());
     if (alloc.desired_status() == kAllocDesiredStop && alloc.desired_transition().migrate())
         return fmt::format("it was stopped on node {:?} by a drain or `alloc stop`", alloc.node_name());
-    const auto interrupts = [](const auto& event) {
-        return event.details().contains(std::string(kInterruptedDetail));
-    };
     for (const auto& [name, task] : alloc.task_states())
-        if (task.failed() && std::ranges::any_of(task.events(), interrupts))
+        if (end_cause(task) == END_INTERRUPTED)
             return fmt::format("node {:?} shut down, or one of its devices failed", alloc.node_name());
     return "";
 }

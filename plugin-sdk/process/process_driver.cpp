@@ -358,14 +358,16 @@ Result<std::vector<std::string>> ProcessDriver::stored_task_ids() {
 Result<TaskStatus> ProcessDriver::inspect_task(const std::string& task_id) {
     DROVER_TRY(auto task, find(task_id));
     ProcessStatus status = task->process->status();
+    StringMap attributes = {{"pid", std::to_string(status.pid)}};
+    if (status.shim_terminated) attributes["shim_terminated"] = "true";
     return TaskStatus{.id = task_id,
-                           .name = task->name,
-                           .state = status.ended() ? TaskState::Exited : TaskState::Running,
-                           .started_unix_ns = status.started_ns,
-                           .completed_unix_ns = status.finished_ns,
-                           .exit = exit_result(status),
-                           .attributes = {{"pid", std::to_string(status.pid)}},
-                           .network = {}};
+                      .name = task->name,
+                      .state = status.ended() ? TaskState::Exited : TaskState::Running,
+                      .started_unix_ns = status.started_ns,
+                      .completed_unix_ns = status.finished_ns,
+                      .exit = exit_result(status),
+                      .attributes = std::move(attributes),
+                      .network = {}};
 }
 
 Result<TaskStats> ProcessDriver::task_stats(const std::string& task_id) {

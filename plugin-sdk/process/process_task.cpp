@@ -48,6 +48,7 @@ ProcessStatus to_status(const shim::Record& record) {
     status.pid = record.pid;
     status.started_ns = record.started_ns;
     status.finished_ns = record.finished_ns;
+    status.shim_terminated = record.shim_terminated != 0;
     status.exit_code = record.exit_code;
     status.signal = record.signal;
     status.oom_killed = record.oom_killed != 0;

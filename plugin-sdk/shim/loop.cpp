@@ -168,6 +168,19 @@ void process_gone(Shim& shim) {
     failpoint("end_seen");
 }
 
+void read_signals(Shim& shim) {
+    signalfd_siginfo info;
+    while (::read(shim.signal_fd, &info, sizeof info) > 0)
+        if (info.ssi_signo == SIGTERM) shim.terminated_ns = sys::mono_ns();
+}
+
+// At a shutdown, init sends SIGTERM to all processes, and kills them within this time.
+bool was_just_terminated(Shim& shim) {
+    constexpr int64_t kShutdownGraceNs = 120'000 * kMs;
+    read_signals(shim);
+    return shim.terminated_ns != 0 && sys::mono_ns() - shim.terminated_ns < kShutdownGraceNs;
+}
+
 // The task's file, and with it the directory.
 bool removed(const Shim& shim) {
     struct stat st {};
@@ -182,6 +195,7 @@ void settle(Shim& shim) {
     if (due) shim.next_try_ns = now + 1000 * kMs;
     if (!shim.recorded && due) {
         if (shim.record.oom_kills == 0) count_oom_kills(shim);
+        if (was_just_terminated(shim)) shim.record.shim_terminated = 1;
         shim.recorded = write_record(shim) || removed(shim);  // then nobody will ask for it
         if (!shim.recorded) note(shim, "write exit record", errno);
         failpoint("exit_written");
@@ -263,9 +277,7 @@ void loop(Shim& shim) {
 
         if (items[0].revents || (!shim.ended() && shim.pidfd < 0 && has_exited(shim))) process_gone(shim);
         if (items[1].revents) {
-            signalfd_siginfo info;
-            while (::read(shim.signal_fd, &info, sizeof info) > 0) {
-            }
+            read_signals(shim);
             // Orphans of the task. While launching none is touched: the task itself may already be among
             // them.
             while (shim.record.phase != Phase::Launching) {

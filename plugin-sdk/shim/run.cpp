@@ -70,6 +70,7 @@ int run(Shim& shim, const char* dir, bool adopting, int pidfd) {
     sigset_t child;
     sigemptyset(&child);
     sigaddset(&child, SIGCHLD);
+    sigaddset(&child, SIGTERM);
     shim.signal_fd = ::signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK);
     ::prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0);
     shim.record.shim_pid = failpoint_shim = ::getpid();

@@ -64,6 +64,7 @@ struct Shim {
     bool is_child = false;  // the watched process is ours to reap
     bool forgotten = false;
     bool over_memory = false;     // it had more than its limit when that was set, and is killed for it
+    int64_t terminated_ns = 0;    // monotonic time of the last SIGTERM to the shim
     bool sent_kill = false;       // SIGKILL came from us, so it was not the OOM killer
     bool recorded = false;        // the exit record is written, and true for as long as the machine runs
     bool durable = false;         // and longer: it is on disk, or somebody was told of it and sees to that

@@ -3,9 +3,11 @@
 
 #include "base/uuid.h"
 #include "model/job_compare.h"
+#include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_restore.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -127,18 +129,15 @@ class RestoreComparison {
     }
 
     bool has_open_work(const model::Job& job) const {
-        int64_t open = 0;
-        for (const auto& group : job.task_groups()) open += group.count();
-        for (const auto& record : after_.job_allocs(job.namespace_(), job.id())) {
-            if (record->job->job_modify_index() != job.job_modify_index() ||
-                !record->alloc->next_allocation().empty())
-                continue;
-            if (ended_since_snapshot(*record->alloc) ||
-                (waits_for_nodes(after_) && !record->brief.terminal()))
-                return true;
-            if (!record->brief.server_terminal) --open;
-        }
-        return open > 0;
+        const auto summary = after_.summary(job.namespace_(), job.id());
+        if (summary && !summary->outcome().empty()) return false;
+        const auto run = run_of(after_, job, summary.get());
+        return run.counts().empty() || run.counts().contains(std::string(model::kRunWaiting)) ||
+               std::ranges::any_of(after_.job_allocs(job.namespace_(), job.id()),
+                                   [&](const AllocPtr& record) {
+                                       return !record->brief.client_terminal &&
+                                              (record->brief.server_terminal || waits_for_nodes(after_));
+                                   });
     }
 
     void compare_nodes() {

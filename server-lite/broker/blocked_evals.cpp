@@ -128,6 +128,8 @@ void BlockedEvals::release_if(const std::function<bool(const model::Evaluation&)
             it = drop(it);
         }
     }
+    std::ranges::stable_sort(released, std::greater(),
+                             &model::Evaluation::priority);  // workers take them at once
     if (!released.empty()) release_(std::move(released));
 }
 

@@ -2,6 +2,7 @@
 #include "server-lite/broker/client_updates.h"
 
 #include "model/clock_skew.h"
+#include "model/endings.h"
 #include "model/gang_lifecycle.h"
 #include "model/gangs.h"
 #include "model/status.h"
@@ -16,7 +17,7 @@ namespace {
 bool may_end_gang(const model::Job& job, const AllocRecord& record, const model::Allocation& update) {
     const auto* group = model::find_group(job, record.alloc.task_group());
     if (!group || group->gang().empty()) return false;
-    return update.client_description() == model::kTimeLimitExceeded ||
+    return model::end_cause(update) == model::END_TIMED_OUT ||
            (update.client_status() == model::kAllocClientComplete &&
             model::alloc_index(record.brief.name) == 0 &&
             model::gang_policy(job, group->gang()).completion() == model::kCompletionLeader);
@@ -29,28 +30,36 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
     const bool is_back = known.client_status == model::kAllocClientUnknown;
     const bool fails = update.client_status() == model::kAllocClientFailed &&
                        known.client_status != model::kAllocClientFailed;
-    const bool ends = !known.client_terminal && model::client_terminal(update) &&
-                      record.job->type() == model::kJobTypeBatch;
+    const bool was_lost = known.client_status == model::kAllocClientLost;
+    const bool ends = (!known.client_terminal || was_lost) && model::client_terminal(update) &&
+                      model::runs_to_completion(record.job->type());
     // A restored state can want an allocation that its client has stopped since.
-    const bool was_stopped = known.create_index < state.restored && !known.client_terminal &&
-                             update.client_status() == model::kAllocClientComplete &&
-                             !model::runs_to_completion(record.job->type());
-    const auto job = is_back || fails || ends || was_stopped ? state.job(known.ns, known.job_id) : nullptr;
+    const bool was_stopped =
+        known.create_index < state.restored && !known.client_terminal &&
+        update.client_status() == model::kAllocClientComplete &&
+        (!model::runs_to_completion(record.job->type()) || update.end_cause() == model::END_STOPPED);
+    const auto job =
+        is_back || fails || ends || was_stopped || was_lost ? state.job(known.ns, known.job_id) : nullptr;
     if (!job) return {};
     if (is_back) return model::kTriggerReconnect;
     if (ends && !job->stop() && may_end_gang(*job, record, update)) return model::kTriggerGangRecovery;
-    if (job->stop() || known.server_terminal) return {};
-    if (was_stopped) return model::kTriggerAllocStop;
+    if (job->stop()) return {};
     const auto name = record.alloc.task_group();
+    const auto* group = model::find_group(*job, name);
+    if (ends && group && group->has_max_concurrent()) return model::kTriggerArrayProgress;
+    // Its replacement may have waited for this report, or may not be needed any more.
+    if (known.server_terminal)
+        return (ends || was_lost) && model::lacks_successor(*record.alloc) ? model::kTriggerAllocStop : "";
+    if (was_stopped) return model::kTriggerAllocStop;
+    if (model::runs_on_every_node(job->type())) return {};
     // Even without reschedule attempts, the scheduler must release what the gang holds.
     if (fails && (model::recovers_together(*record.job, name) || model::recovers_together(*job, name)))
         return model::kTriggerRetryFailedAlloc;
-    const auto* group = model::find_group(*job, name);
-    if (ends && group && group->has_max_concurrent()) return model::kTriggerArrayProgress;
     if (!fails || !record.alloc->followup_eval_id().empty()) return {};
     auto failed = *record.alloc;
     failed.set_client_status(update.client_status());
     failed.set_modify_time(now);
+    failed.set_end_cause(update.end_cause());
     *failed.mutable_task_states() = update.task_states();
     return group && reschedule_time(failed, *group, now) ? model::kTriggerRetryFailedAlloc : "";
 }

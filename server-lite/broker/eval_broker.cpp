@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "model/clock_skew.h"
+#include "model/status.h"
 
 namespace drover::server {
 namespace {
@@ -99,12 +100,26 @@ void EvalBroker::enqueue_locked(EvalPtr eval, Now) {
     wake_next();
 }
 
+// Freed capacity goes to the highest priority: an unblocked evaluation waits while a worker has a higher one.
+// Among batch jobs, the batch queue has decided the order already.
+bool EvalBroker::has_deliverable(const std::string& type) const {
+    const auto found = ready_.find(type);
+    if (found == ready_.end()) return false;
+    const auto& next = **found->second.begin();
+    return next.status() != model::kEvalStatusBlocked ||
+           std::ranges::none_of(unacked_, [&](const auto& entry) {
+               const auto& other = *entry.second.eval;
+               return other.status() == model::kEvalStatusBlocked && other.priority() > next.priority() &&
+                      (type != model::kJobTypeBatch || other.type() != type);
+           });
+}
+
 // Returns the only waiter that may take an evaluation now, or null. Each waiter wakes the next as it leaves.
 EvalBroker::Waiter* EvalBroker::next_waiter() const {
     if (ready_.empty()) return nullptr;
     for (auto* waiter : waiters_)
         for (const auto& type : waiter->consumer.types)
-            if (ready_.contains(type)) return waiter;
+            if (has_deliverable(type)) return waiter;
     return nullptr;
 }
 
@@ -116,8 +131,8 @@ std::optional<EvalBroker::Delivery> EvalBroker::take(const std::vector<std::stri
     if (!enabled_ || stopped_) return std::nullopt;
     auto best = ready_.end();
     for (const auto& type : types) {
+        if (!has_deliverable(type)) continue;
         const auto found = ready_.find(type);
-        if (found == ready_.end()) continue;
         if (best == ready_.end() || ByUrgency()(*found->second.begin(), *best->second.begin())) best = found;
     }
     if (best == ready_.end()) return std::nullopt;
@@ -205,6 +220,7 @@ bool EvalBroker::ack(const std::string& eval_id, uint64_t token, Now now) {
     if (found == unacked_.end() || found->second.token != token) return false;
     auto eval = found->second.eval;
     unacked_.erase(found);
+    wake_next();
     deliveries_.erase(eval_id);
     known_.erase(eval_id);
     EvalPtr again;
@@ -241,6 +257,7 @@ bool EvalBroker::nack(const std::string& eval_id, uint64_t token, Now now) {
     if (found == unacked_.end() || found->second.token != token) return false;
     auto eval = found->second.eval;
     unacked_.erase(found);
+    wake_next();
     requeue_.erase(eval_id);
     fail_or_delay(eval, now);
     announce(lock);
@@ -253,8 +270,9 @@ void EvalBroker::release(const std::string& eval_id, uint64_t token, Now now) {
     if (found == unacked_.end() || found->second.token != token) return;
     --deliveries_[eval_id];
     requeue_.erase(eval_id);
-    enqueue_locked(std::move(found->second.eval), now);
+    enqueue_locked(found->second.eval, now);
     unacked_.erase(found);
+    wake_next();
 }
 
 int64_t EvalBroker::tick(Now now) {
@@ -272,6 +290,7 @@ int64_t EvalBroker::tick(Now now) {
         auto eval = it->second.eval;
         requeue_.erase(it->first);
         it = unacked_.erase(it);
+        wake_next();
         fail_or_delay(eval, now);
     }
     announced_due_ = next_due();

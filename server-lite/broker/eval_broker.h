@@ -101,6 +101,7 @@ class EvalBroker {
         std::condition_variable wake;
     };
 
+    bool has_deliverable(const std::string& type) const;
     Waiter* next_waiter() const;
     void wake_next() const;
     std::optional<Delivery> take(const std::vector<std::string>& types, int64_t mono);

@@ -50,6 +50,21 @@ TEST_F(Broker, GivesTheMostUrgentFirstAndTheOldestAmongEquals) {
     EXPECT_EQ(take(), "");
 }
 
+TEST_F(Broker, OffersFreedCapacityToOnePriorityAtATime) {
+    for (const auto& [id, priority] : {std::pair("high", 80), {"peer", 80}, {"low", 50}}) {
+        auto unblocked = std::make_shared<model::Evaluation>(*eval(id, id, priority));
+        unblocked->set_status("blocked");
+        broker.enqueue(unblocked, now);
+    }
+    EXPECT_EQ(take(), "high");
+    const auto first = token;
+    EXPECT_EQ(take(), "peer");
+    ASSERT_TRUE(broker.ack("peer", token, now));
+    EXPECT_EQ(take(), "");
+    ASSERT_TRUE(broker.ack("high", first, now));
+    EXPECT_EQ(take(), "low");
+}
+
 // Else they would always be first, and what is new would wait as long as something ends now and then.
 TEST_F(Broker, PutsWhatWaitedForRoomBehindWhatCameSinceItWasLookedAt) {
     model::Evaluation waited = *eval("waited", "a", 50, 1);

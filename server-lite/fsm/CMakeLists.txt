@@ -24,7 +24,10 @@ drover_server_module(
     dependencies.cpp
     fsm.cpp
     ledger.cpp
+    legacy_runs.cpp
     proposal_cache.cpp
+    record_results.cpp
+    restore_runs.cpp
     snapshot.cpp
     state_writer.cpp
 )

@@ -3,21 +3,25 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/endings.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/apply_parts.h"
-#include "server-lite/state/attempts.h"
 #include "server-lite/state/node_pools.h"
 #include "server-lite/state/pending_eval.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
 
-// Returns true if the allocation's tasks ended without being told to.
-bool ended_by_itself(const model::Allocation& alloc) {
-    if (alloc.client_status() == model::kAllocClientFailed) return alloc.next_allocation().empty();
-    if (alloc.client_status() != model::kAllocClientComplete) return false;
-    return !model::server_terminal(alloc) || tasks_ran_to_end(alloc);
+// Returns why an allocation that the snapshot wants is stopped. The end of a gang is no user's change to
+// undo.
+model::StopReason reason_after_restore(const model::Allocation& seen) {
+    for (const auto kept : {model::STOP_GANG_FAILED, model::STOP_GANG_TIMED_OUT, model::STOP_GANG_COMPLETED,
+                            model::STOP_INDEX_FINISHED})
+        if (seen.stop_reason() == kept) return kept;
+    return seen.next_allocation().empty() ? model::STOP_ENDED_SINCE_SNAPSHOT
+                                          : model::STOP_REPLACED_SINCE_SNAPSHOT;
 }
 
 // Returns true if the allocation still counts for its job: it runs, or it is finished batch work.
@@ -33,7 +37,8 @@ bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen)
 
 }  // namespace
 
-void AllocMerger::merge(const model::Node& node, const model::HeldAllocation& held) {
+void AllocMerger::merge(const model::Node& node, model::HeldAllocation held) {
+    if (!stores_results(w_.state())) held.mutable_alloc()->clear_end_cause();
     const auto& seen = held.alloc();
     if (seen.node_id() != node.id() || seen.create_index() == 0) return;
     if (const auto record = w_.state().alloc(seen.id())) {
@@ -59,17 +64,20 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
         return change_alloc(w_, record, [&](model::Allocation& alloc) {
             alloc.set_desired_status(std::string(model::kAllocDesiredRun));
             alloc.clear_desired_description();
+            alloc.clear_stop_reason();
             alloc.set_client_status(seen.client_status());
             alloc.set_client_description(seen.client_description());
+            alloc.set_end_cause(seen.end_cause());
             *alloc.mutable_task_states() = seen.task_states();
         });
     if (record->brief.client_terminal) return;
     // A node's regular updates can overtake its inventory.
     if (source_ == Source::Servers || model::client_terminal(seen) ||
-        record->alloc->client_description() == kAwaitsMissingNode)
+        model::awaits_missing_node(*record->alloc))
         change_alloc(w_, record, [&](model::Allocation& alloc) {
             alloc.set_client_status(seen.client_status());
             alloc.set_client_description(seen.client_description());
+            alloc.set_end_cause(seen.end_cause());
             *alloc.mutable_task_states() = seen.task_states();
             if (source_ == Source::Servers) *alloc.mutable_alloc_states() = seen.alloc_states();
             if (seen.deployment_id() != alloc.deployment_id() || !seen.deployment_status().has_healthy())
@@ -77,13 +85,11 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
             alloc.mutable_deployment_status()->set_healthy(seen.deployment_status().healthy());
             alloc.mutable_deployment_status()->set_timestamp(seen.deployment_status().timestamp());
         });
-    if (!counts_for_job(*record->job, seen))
-        stop(w_.state().alloc(seen.id()),
-             seen.next_allocation().empty() ? kStoppedSinceSnapshot : kReplacedSinceSnapshot);
+    if (!counts_for_job(*record->job, seen)) stop(w_.state().alloc(seen.id()), reason_after_restore(seen));
 }
 
 void AllocMerger::mark_collected(const AllocPtr& record) {
-    stop(record, kReplacedSinceSnapshot, model::kAllocClientComplete);
+    stop(record, model::STOP_REPLACED_SINCE_SNAPSHOT, model::kAllocClientComplete);
 }
 
 JobPtr AllocMerger::adoptable_version(const model::HeldAllocation& held) const {
@@ -114,7 +120,7 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
         if (rival->brief.create_index >= created && !repeats) return;
     }
     for (const auto& id : std::exchange(slot, {})) {
-        stop(state.alloc(id), kReplacedSinceSnapshot);
+        stop(state.alloc(id), model::STOP_REPLACED_SINCE_SNAPSHOT);
         change_alloc(w_, state.alloc(id),
                      [&](model::Allocation& old) { old.set_next_allocation(seen.id()); });
     }
@@ -127,9 +133,11 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
     alloc.clear_next_allocation();
     alloc.clear_followup_eval_id();
     alloc.clear_desired_description();
+    alloc.clear_stop_reason();
     if (source_ == Source::Node) {  // these would let the node read other allocations and their disks
         alloc.clear_previous_allocation();
         alloc.clear_preempted_allocations();
+        alloc.clear_awaited_allocations();
     }
     if (const auto deployment = state.latest_deployment(seen.namespace_(), seen.job_id());
         !deployment || deployment->id() != seen.deployment_id() ||
@@ -159,7 +167,7 @@ void AllocMerger::end_predecessors(const model::Job& job, const model::Allocatio
         const auto node = w_.state().node(record->brief.node_id);
         const bool missing = node && node->restore().awaited() && node->id() != seen.node_id();
         if (record->brief.create_index < seen.create_index() && (missing || record->brief.client_terminal))
-            stop(record, kReplacedSinceSnapshot, model::kAllocClientComplete);
+            stop(record, model::STOP_REPLACED_SINCE_SNAPSHOT, model::kAllocClientComplete);
     }
 }
 
@@ -178,7 +186,7 @@ void AllocMerger::note_periodic_run(const model::Node& node, const model::Alloca
     w_.put<PeriodicLaunches>(launch);
 }
 
-void AllocMerger::stop(const AllocPtr& record, std::string_view description, std::string_view client_status) {
+void AllocMerger::stop(const AllocPtr& record, model::StopReason reason, std::string_view client_status) {
     change_alloc(w_, record, [&](model::Allocation& alloc) {
         if (!client_status.empty() && !model::client_terminal(alloc)) {
             alloc.set_client_status(std::string(client_status));
@@ -187,12 +195,10 @@ void AllocMerger::stop(const AllocPtr& record, std::string_view description, std
                 task.set_state(std::string(model::kTaskStateDead));
         }
         if (model::server_terminal(alloc)) return;
-        // Of the ended allocations of a sysbatch job, the scheduler replaces only evicted ones.
-        const bool sysbatch = record->job->type() == model::kJobTypeSysBatch;
-        alloc.set_desired_status(
-            std::string(sysbatch ? model::kAllocDesiredEvict : model::kAllocDesiredStop));
-        alloc.set_desired_description(std::string(description));
-        alloc.set_alloc_modify_index(w_.index());
+        mark_stopped(w_, alloc, reason);
+        // Of the ended allocations of a sysbatch job, older schedulers replace only evicted ones.
+        if (record->job->type() == model::kJobTypeSysBatch && !stores_results(w_.state()))
+            alloc.set_desired_status(std::string(model::kAllocDesiredEvict));
     });
 }
 

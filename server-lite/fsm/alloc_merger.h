@@ -2,13 +2,11 @@
 // Corrects a restored state's allocations with what is known to have happened since the snapshot. The
 // knowledge comes from the servers' previous state, or from a node's inventory.
 #pragma once
+#include "model/endings.h"
 #include "proto/model/inventory.pb.h"
 #include "server-lite/fsm/state_writer.h"
 
 namespace drover::server {
-
-// The client description of a running allocation that is shown as pending while its node is missing.
-inline constexpr std::string_view kAwaitsMissingNode = "Its node has not reported since the restore";
 
 class AllocMerger {
  public:
@@ -17,7 +15,7 @@ class AllocMerger {
 
     // Updates an allocation that the snapshot has. Adopts one that it lacks, if that runs or has finished a
     // version of its job that the snapshot has.
-    void merge(const model::Node& node, const model::HeldAllocation& held);
+    void merge(const model::Node& node, model::HeldAllocation held);
     // Ends an allocation of the snapshot that has been garbage-collected since.
     void mark_collected(const AllocPtr& record);
 
@@ -33,7 +31,7 @@ class AllocMerger {
     void adopt(const model::Node& node, const model::Allocation& seen, const JobPtr& version);
     void end_predecessors(const model::Job& job, const model::Allocation& seen);
     void note_periodic_run(const model::Node& node, const model::Allocation& seen);
-    void stop(const AllocPtr& record, std::string_view description, std::string_view client_status = {});
+    void stop(const AllocPtr& record, model::StopReason reason, std::string_view client_status = {});
     // Returns the IDs of the job's allocations that fill the same place as `alloc`, and were not replaced.
     std::vector<std::string>& slot_of(const model::Job& job, const model::Allocation& alloc);
 

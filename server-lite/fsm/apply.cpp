@@ -10,6 +10,7 @@
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/fsm/ledger.h"
 #include "server-lite/state/dependencies.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 
@@ -56,7 +57,7 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry) {
         if (command.is_launched()) keep_schedule(w, existing.get(), job);
         w.put_job(std::move(job), command.versions_kept());
         w.put_dependencies({ns, id}, dependencies);
-        if (existing && !retry) keep_run_progress(w, *existing);
+        if (existing && !retry) continue_run(w, *existing);
     }
     if (command.has_eval()) {
         auto eval = command.eval();
@@ -327,6 +328,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             DROVER_CHECK(w.set_feature_level(command.feature_level()));
             migrate_node_pools(w);
             start_accounting(w);
+            migrate_runs(w);
             return {};
         case Command::kServiceUpdate:
             return service_update(w, command.service_update());
@@ -343,6 +345,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kRestore:  // fsm.cpp has put the state here, of which this is the first entry
             migrate_node_pools(w);
             start_accounting(w);
+            migrate_runs(w);
             return {};
         case Command::kNodeInventory:
             return node_inventory(w, command.node_inventory());
@@ -395,6 +398,9 @@ void transition(StateWriter& w, const std::string& id, const model::DesiredTrans
             (wanted.urgent_stop() && !known.urgent_stop()) || (wanted.force_stop() && !known.force_stop()))
             alloc.set_alloc_modify_index(w.index());
         alloc.mutable_desired_transition()->MergeFrom(wanted);
+        if (wanted.force_stop() && stores_results(w.state()) && found->brief.server_terminal &&
+            !found->brief.client_terminal && is_cut_off(w.state().node(alloc.node_id()).get()))
+            change_client_status(w, alloc, model::kAllocClientLost);
     });
 }
 

@@ -1,35 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies scheduler plans, and allocation updates from clients.
+#include "model/endings.h"
 #include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
 
-// Sets the client status on a disconnect, loss or reconnect, and records it in the allocation's history.
-void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_view status) {
-    constexpr int kStatesKept = 10;
-    alloc.set_client_status(std::string(status));
-    auto& states = *alloc.mutable_alloc_states();
-    states.Add()->set_value(std::string(status));
-    states.rbegin()->set_time(w.time());
-    if (states.size() > kStatesKept) states.erase(states.begin());
-}
-
-// Whether an allocation that was marked for migration completed before the plan was applied.
-bool finished_before_moving(const model::Allocation& alloc) {
-    return alloc.desired_transition().migrate() && !model::server_terminal(alloc) &&
-           alloc.client_status() == model::kAllocClientComplete;
-}
-
 void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     const auto found = w.state().alloc(stop.alloc_id());
-    if (!found) return;
-    // If the allocation completed before it could be migrated, do not mark it as stopped. The scheduler would
-    // otherwise rerun the finished work.
-    if (finished_before_moving(*found->alloc)) return;
+    if (!found || legacy_finished_before_moving(w.state(), *found)) return;
+    if (found->brief.end_cause == model::END_SUCCEEDED && found->alloc->desired_transition().migrate())
+        return;  // nothing is left to migrate
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
     if (constexpr uint32_t kUrgentStopLevel = 3;
         evicts && is_stopping(*found) && state::feature_level(w.state()) >= kUrgentStopLevel) {
@@ -41,8 +27,11 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     change_alloc(w, found, [&](model::Allocation& alloc) {
         alloc.set_desired_status(stop.desired_status());
         alloc.set_desired_description(stop.description());
+        if (stores_results(w.state())) alloc.set_stop_reason(stop.reason());
         if (!model::client_terminal(alloc)) {
-            if (is_gone(w.state(), alloc.node_id()))
+            const bool forced = alloc.desired_transition().force_stop() && stores_results(w.state());
+            if (forced ? is_cut_off(w.state().node(alloc.node_id()).get())
+                       : is_gone(w.state(), alloc.node_id()))
                 change_client_status(w, alloc, model::kAllocClientLost);
             else if (!stop.client_status().empty())
                 change_client_status(w, alloc, stop.client_status());
@@ -53,12 +42,23 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     });
 }
 
+// Returns true if the placement's index has been completed since the plan was made.
+bool repeats_work(const State& state, const RunResults& results, const model::Allocation& alloc,
+                  const model::Job& job) {
+    // A gang that restarts needs all its members, including those that have finished.
+    if (!model::runs_to_completion(job.type()) || model::recovers_together(job, alloc.task_group()))
+        return false;
+    if (const auto previous = state.alloc(alloc.previous_allocation());
+        previous && legacy_finished_before_moving(state, *previous))
+        return true;
+    const int64_t index = model::runs_on_every_node(job.type())
+                              ? results.index_of_node(alloc.task_group(), alloc.node_id())
+                              : model::alloc_index(alloc.name());
+    return is_complete(results.at(alloc.task_group(), index).outcome());
+}
+
 void place_alloc(StateWriter& w, model::Allocation& alloc, const JobPtr& job) {
     const auto previous = w.state().alloc(alloc.previous_allocation());
-    // A gang that restarts needs all its members, including those that have finished.
-    if (previous && model::runs_to_completion(job->type()) && finished_before_moving(*previous->alloc) &&
-        !model::recovers_together(*job, alloc.task_group()))
-        return;
     alloc.set_create_index(w.index());
     alloc.set_modify_index(w.index());
     alloc.set_alloc_modify_index(w.index());
@@ -81,7 +81,9 @@ void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr&
     if (!found) return;
     const auto old = found->alloc.without(kAllocMetrics | kAllocResources);
     if (old.desired_status() == model::kAllocDesiredEvict) return;  // preempted since the plan was made
+    if (found->brief.server_terminal && stores_results(w.state())) return;
     model::Allocation alloc = update;
+    alloc.set_end_cause(old.end_cause());
     *alloc.mutable_task_states() = old.task_states();
     alloc.set_next_allocation(old.next_allocation());
     alloc.set_client_status(old.client_status());
@@ -108,7 +110,10 @@ void follow_up(StateWriter& w, const cmd::AllocFollowup& followup) {
 // Marks the allocation unknown, unless its node has reconnected since the plan was made.
 void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
     const auto node = found ? w.state().node(found->alloc->node_id()) : nullptr;
-    if (!node || found->alloc->client_status() != model::kAllocClientRunning) return;
+    if (!node) return;
+    const bool may_have_started = stores_results(w.state()) && !found->brief.terminal() &&
+                                  found->brief.client_status == model::kAllocClientPending;
+    if (found->brief.client_status != model::kAllocClientRunning && !may_have_started) return;
     if (node->status() != model::kNodeStatusDisconnected && node->status() != model::kNodeStatusDown) return;
     change_alloc(w, found, [&](model::Allocation& alloc) {
         change_client_status(w, alloc, model::kAllocClientUnknown);
@@ -126,8 +131,10 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
     AllocFields replaced =
         alloc_fields({Allocation::kClientStatusFieldNumber, Allocation::kClientDescriptionFieldNumber,
                       Allocation::kTaskStatesFieldNumber, Allocation::kModifyIndexFieldNumber,
-                      Allocation::kModifyTimeFieldNumber});
+                      Allocation::kModifyTimeFieldNumber, Allocation::kEndCauseFieldNumber});
     patch.Clear();
+    if (stores_results(w.state()))
+        patch.set_end_cause(model::reported_end_cause(update, found.brief.stop_reason));
     patch.set_client_status(update.client_status());
     patch.set_client_description(update.client_description());
     patch.mutable_task_states()->swap(*update.mutable_task_states());
@@ -147,7 +154,7 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
         status.set_modify_index(found.brief.healthy == status.healthy() ? old.modify_index() : w.index());
     }
     const bool ends = model::client_terminal(update);
-    w.put_alloc(patch, ends ? version_to_finish_in(w.state(), found) : found.job, found.handed_over,
+    w.put_alloc(patch, ends ? legacy_version_to_finish_in(w.state(), found) : found.job, found.handed_over,
                 found.alloc.bytes_without(replaced));
     if (ends) release_volumes(w, found);
 }
@@ -164,6 +171,22 @@ std::map<uint64_t, JobPtr> placeable_versions(const State& state, const cmd::Pla
 }
 
 }  // namespace
+
+void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_view status) {
+    constexpr int kStatesKept = 10;
+    alloc.set_client_status(std::string(status));
+    auto& states = *alloc.mutable_alloc_states();
+    states.Add()->set_value(std::string(status));
+    states.rbegin()->set_time(w.time());
+    if (states.size() > kStatesKept) states.erase(states.begin());
+}
+
+void mark_stopped(StateWriter& w, model::Allocation& alloc, model::StopReason reason) {
+    alloc.set_desired_status(std::string(model::kAllocDesiredStop));
+    alloc.set_desired_description(model::stop_description(reason));
+    if (stores_results(w.state())) alloc.set_stop_reason(reason);
+    alloc.set_alloc_modify_index(w.index());
+}
 
 Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     const auto current = w.state().job(plan.namespace_(), plan.job_id());
@@ -197,8 +220,12 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     for (const auto& update : plan.updates()) update_alloc(w, update, job);
     const std::set<std::string> as_before(plan.as_before().begin(), plan.as_before().end());
     const auto versions = placeable_versions(w.state(), plan);
+    const auto* summary = w.summary({plan.namespace_(), plan.job_id()});
+    const RunResults results(summary && !plan.placements().empty() ? summary->progress()
+                                                                   : model::RunProgress());
     if (job && current && !current->stop())
         w.state().allocs.each_near(*plan.mutable_placements(), &model::Allocation::id, [&](auto& placed) {
+            if (repeats_work(w.state(), results, placed, *job)) return;
             const auto previous =
                 as_before.contains(placed.id()) ? w.state().alloc(placed.previous_allocation()) : nullptr;
             const auto earlier = plan.earlier_versions().find(placed.id());

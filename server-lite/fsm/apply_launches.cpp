@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -20,7 +21,16 @@ void put_launch(StateWriter& w, const model::Job& job, int64_t at, const std::st
 
 JobPtr unfinished_child(const State& state, const model::Job& parent) {
     const auto children = state.unfinished_children(parent.namespace_(), parent.id());
-    return children.empty() ? nullptr : children.front();
+    if (!children.empty() || !stores_results(state)) return children.empty() ? nullptr : children.front();
+    JobPtr stopping;  // the latest child is dead as soon as its tasks are told to stop
+    state.jobs.scan_back(job_key(parent.namespace_(), parent.id() + "/periodic-~"),
+                         [&](std::string_view, const JobPtr& job) {
+                             if (job->namespace_() == parent.namespace_() &&
+                                 job->parent_id() == parent.id() && !has_ended(state, *job))
+                                 stopping = job;
+                             return false;
+                         });
+    return stopping;
 }
 
 void skip_launch(StateWriter& w, const cmd::PeriodicLaunch& last, int64_t at, const model::Job& unfinished) {

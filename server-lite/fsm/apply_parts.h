@@ -14,6 +14,9 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry = false);
 void transition(StateWriter& w, const std::string& alloc_id, const model::DesiredTransition& wanted);
 
 // apply_allocs.cpp
+void mark_stopped(StateWriter& w, model::Allocation& alloc, model::StopReason reason);
+// Sets the client status on a disconnect, loss or reconnect, and records it in the allocation's history.
+void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_view status);
 Status apply_plan(StateWriter& w, cmd::Plan& plan);
 Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 
@@ -53,13 +56,24 @@ void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job&
 void plan_prefetches(StateWriter& w, const cmd::Plan& plan);
 Status prefetch_update(StateWriter& w, const cmd::PrefetchUpdate& update);
 
+// legacy_runs.cpp
+void legacy_move_to_version(StateWriter& w, const AllocRecord& record, const JobPtr& job);
+void legacy_continue_array(StateWriter& w, const model::Job& before, const AllocRecord& record,
+                           const JobPtr& job);
+JobPtr legacy_version_to_finish_in(const State& state, const AllocRecord& record);
+bool legacy_finished_before_moving(const State& state, const AllocRecord& record);
+
+// record_results.cpp
+// Stores the results and records of the runs that an older feature level has left without.
+void migrate_runs(StateWriter& w);
+
+// restore_runs.cpp
+// Keeps the results and run records of the state before a restore, which continues the snapshot's history.
+void carry_over_runs(StateWriter& w, const State& previous);
+
 // apply_runs.cpp
-// Moves the finished allocations of `before` to the job's new version where it continues an array. A new
-// version would otherwise run them again.
-void keep_run_progress(StateWriter& w, const model::Job& before);
-// Returns the job version under which an allocation ends. That is the current one if an update of its array
-// has not reached it yet.
-JobPtr version_to_finish_in(const State& state, const AllocRecord& record);
+// Decides which results and controls the job's new version keeps.
+void continue_run(StateWriter& w, const model::Job& before);
 // Records the run of a job that is about to be purged, unless it has ended.
 void record_purged_run(StateWriter& w, const model::Job& job);
 Status run_control(StateWriter& w, const cmd::RunControl& command);

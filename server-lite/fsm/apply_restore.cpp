@@ -2,6 +2,7 @@
 #include "server-lite/fsm/apply_restore.h"
 
 #include "base/clock.h"
+#include "model/endings.h"
 #include "model/node_instance.h"
 #include "model/status.h"
 #include "proto/raft/snapshot.pb.h"
@@ -135,7 +136,7 @@ void await_node(StateWriter& w, model::Node node) {
         if (record->brief.client_status == model::kAllocClientRunning)
             change_alloc(w, record, [](model::Allocation& alloc) {
                 alloc.set_client_status(std::string(model::kAllocClientPending));
-                alloc.set_client_description(std::string(kAwaitsMissingNode));
+                alloc.set_client_description(std::string(model::kAwaitsMissingNode));
             });
     node.set_status(std::string(model::kNodeStatusInit));
     node.set_status_updated_at(w.time() / kSecond);
@@ -151,7 +152,7 @@ Status give_up_node(StateWriter& w, const std::string& node_id) {
         const auto* group = model::find_group(*record->job, record->alloc.task_group());
         may_reconnect = may_reconnect || (group && group->disconnect().lost_after() > 0);
         // The scheduler applies `disconnect` blocks only to running allocations.
-        if (record->alloc->client_description() == kAwaitsMissingNode)
+        if (model::awaits_missing_node(*record->alloc))
             change_alloc(w, record, [](model::Allocation& alloc) {
                 alloc.set_client_status(std::string(model::kAllocClientRunning));
             });
@@ -237,6 +238,7 @@ void reconcile_restored(State& restored, const State& previous, uint64_t snapsho
         Rows<Nodes>(restored.nodes).each([&](std::string_view, const NodePtr& node) {
             await_node(w, *node);
         });
+    if (complete) carry_over_runs(w, previous);
     info->set_waiting(count_missing_nodes(restored) > 0);
     restart_deadlines(w);
     evaluate_all_jobs(w);

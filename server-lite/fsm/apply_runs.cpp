@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores the outcomes and records of runs, applies holds, cancellations and retries, and carries an array's
 // progress over to a new version of its job.
+#include "model/endings.h"
 #include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
@@ -8,13 +9,13 @@
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/runs.h"
-#include "server-lite/state/stop_reasons.h"
 
 namespace drover::server {
 namespace {
 
 constexpr uint64_t kRunRecordsMax = 10'000;  // per namespace
 constexpr int kRecordedRangesMax = 256;
+constexpr size_t kRecordedProgressBytesMax = 32 << 10;
 
 using IndexList = google::protobuf::RepeatedField<int64_t>;
 
@@ -42,31 +43,39 @@ std::map<std::string, IndexList> unsuccessful_indexes(const model::Run& run) {
     return indexes;
 }
 
-// Returns true if the allocation's index is skipped when its stopped job starts again.
-bool stays_finished(const AllocRecord& record) {
-    const auto outcome = attempt_outcome(record.alloc.without(kAllocMetrics | kAllocResources));
-    return outcome == model::kRunSucceeded || outcome == model::kRunTimedOut;
+// Assigns an allocation to a version that changes nothing for it, without notifying its client.
+void assign_version(StateWriter& w, const AllocRecord& record, const JobPtr& job) {
+    model::Allocation patch;
+    patch.set_modify_index(w.index());
+    w.put_alloc(patch, job, record.handed_over,
+                record.alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
 }
 
-// Assigns an allocation to another version of its job, without notifying its client.
-void move_to_version(StateWriter& w, const AllocRecord& record, const JobPtr& job) {
-    using model::Allocation;
-    Allocation patch;
-    patch.set_modify_index(w.index());
-    AllocFields replaced = alloc_fields({Allocation::kModifyIndexFieldNumber});
-    if (record.brief.client_terminal && record.brief.server_terminal) {
-        // Stopping a job also marks its finished allocations as stopped.
-        const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
-        const auto outcome = attempt_outcome(alloc);
-        if (outcome == model::kRunSucceeded || outcome == model::kRunTimedOut) {
-            patch.set_desired_status(std::string(model::kAllocDesiredRun));
-            replaced |= alloc_fields(
-                {Allocation::kDesiredStatusFieldNumber, Allocation::kDesiredDescriptionFieldNumber});
-        } else if (outcome == model::kRunCancelled && alloc.desired_description() != why::kCancelled) {
-            return;  // the scheduler would take it for finished work
+// Forgets the results that an update invalidates. `continued` are the groups that do not start afresh.
+void update_results(StateWriter& w, const model::Job& before, const model::Job& job,
+                    const std::set<std::string_view>& continued) {
+    const JobId id = {job.namespace_(), job.id()};
+    RunResults results(w.state(), before, w.summary(id));
+    results.remove_other_groups(job);
+    for (const auto& group : job.task_groups()) {
+        const auto& name = group.name();
+        const auto* old = model::find_group(before, name);
+        // For a stopped job, the decision falls when it starts.
+        const bool deferred =
+            old && job.stop() && model::group_update(before, job, name) == model::GroupUpdate::InPlace;
+        if (!is_run(before) || !(deferred || continued.contains(name))) {
+            results.restart(job, name);
+            continue;
         }
+        if (old && old->count() != group.count())
+            results.reopen(job, name, std::min(old->count(), group.count()), RunResults::kAll);
+        // An index without a result may still be stopping, and that attempt can succeed.
+        for (int64_t index = 0; before.stop() && !job.stop() && index < group.count(); ++index)
+            if (const auto& outcome = results.at(name, index).outcome();
+                !outcome.empty() && !is_complete(outcome))
+                results.reopen(job, name, index, index + 1);
     }
-    w.put_alloc(patch, job, record.handed_over, record.alloc.bytes_without(replaced));
+    w.put_results(id, results);
 }
 
 bool only_concurrency_differs(const model::Job& before, const model::Job& after) {
@@ -100,7 +109,7 @@ std::map<std::string, std::set<int64_t>> retried_indexes(const model::Job& job, 
     return retried;
 }
 
-// Starts a new version of the job, and moves to it the allocations of all indexes that do not run again.
+// Starts a new version of the job, and reopens the indexes that run again.
 Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& command) {
     const JobId id = {before->namespace_(), before->id()};
     const auto run = run_of(w.state(), *before, w.summary(id));
@@ -113,6 +122,7 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
         edit_index_list(*(*controls.mutable_groups())[group].mutable_cancelled(),
                         IndexList(indexes.begin(), indexes.end()), false);
     if (before->stop()) controls.clear_held();
+    RunResults results(w.state(), *before, w.summary(id));
 
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = *before;
@@ -126,11 +136,23 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
 
     const auto job = w.state().job(id.first, id.second);
     for (const auto& record : w.state().job_allocs(id.first, id.second)) {
-        if (model::runs_on_every_node(job->type()) || !is_of_run(*before, *record) ||
+        if (model::runs_on_every_node(job->type()) || !is_of_run(*before, nullptr, *record) ||
             retried[std::string(record->alloc.task_group())].contains(model::alloc_index(record->brief.name)))
             continue;
-        move_to_version(w, *record, job);
+        if (!stores_results(w.state()))
+            legacy_move_to_version(w, *record, job);
+        else if (!record->brief.terminal())
+            assign_version(w, *record, job);
     }
+    for (const auto& group : job->task_groups()) {
+        if (model::runs_on_every_node(job->type()) ||
+            (command.all() && command.indexes().empty() && run.ended()))
+            results.restart(*job, group.name());
+        else
+            for (const int64_t index : retried[group.name()])
+                results.reopen(*job, group.name(), index, index + 1);
+    }
+    w.put_results(id, results);
     w.reopen_run(id, !command.all());
     w.put_run_controls(id, std::move(controls));
     return {};
@@ -156,6 +178,9 @@ void StateWriter::put_run_record(model::Run run) {
         ranges.erase(std::remove_if(ranges.begin(), ranges.end(), succeeded), ranges.end());
         ranges.erase(ranges.begin() + std::min(ranges.size(), kRecordedRangesMax), ranges.end());
     }
+    const auto* known = summary({run.namespace_(), run.job_id()});
+    if (known && known->has_progress() && known->progress().ByteSizeLong() <= kRecordedProgressBytesMax)
+        run.set_progress(known->progress().SerializeAsString());
     if (run.finish_time() == 0) run.set_finish_time(time_);
     const auto ns = run.namespace_();
     uint64_t sequence = 1;
@@ -190,11 +215,11 @@ void StateWriter::refresh_outcome(const JobId& id) {
     }
     if (!has_ended(s_, *job)) return;
     auto run = run_of(s_, *job, known);
-    edit_summary(id).set_outcome(run.status());
+    stores_results(s_) ? put_outcome(id, run.status()) : edit_summary(id).set_outcome(run.status());
     put_run_record(std::move(run));
 }
 
-void keep_run_progress(StateWriter& w, const model::Job& before) {
+void continue_run(StateWriter& w, const model::Job& before) {
     const JobId id = {before.namespace_(), before.id()};
     const auto job = w.state().job(id.first, id.second);
     const bool move_all = only_concurrency_differs(before, *job);
@@ -217,34 +242,23 @@ void keep_run_progress(StateWriter& w, const model::Job& before) {
             if (continues) *indexes.mutable_cancelled() = earlier->second.cancelled();
         }
         w.put_run_controls(id, std::move(controls));
-        w.reopen_run(id, !continued.empty());
+        const bool same_indexes = std::ssize(continued) == job->task_groups_size() &&
+                                  std::ranges::equal(before.task_groups(), job->task_groups(), {},
+                                                     &model::TaskGroup::count, &model::TaskGroup::count);
+        const bool adds_work =
+            before.stop() || summary->outcome() == model::kRunSkipped || !(same_indexes || move_all);
+        if (adds_work || !stores_results(w.state())) w.reopen_run(id, !continued.empty());
     }
-    if (!move_all && continued.empty()) return;
+    const bool legacy = !stores_results(w.state());
+    if (!legacy && !move_all && is_run(*job)) update_results(w, before, *job, continued);
+    if (!move_all && (!legacy || continued.empty())) return;
     for (const auto& record : w.state().job_allocs(id.first, id.second)) {
-        if (move_all && record->job->job_modify_index() == before.job_modify_index()) {
-            model::Allocation patch;
-            patch.set_modify_index(w.index());
-            w.put_alloc(
-                patch, job, record->handed_over,
-                record->alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
-        } else if (const auto group = record->alloc.task_group();
-                   continued.contains(group) && is_of_run(before, *record) &&
-                   (before.stop() ? record->brief.client_terminal && stays_finished(*record)
-                                  : record->brief.terminal()) &&
-                   model::alloc_index(record->brief.name) < model::find_group(*job, group)->count()) {
-            move_to_version(w, *record, job);  // the scheduler updates the running ones
-        }
+        if (move_all && record->job->job_modify_index() == before.job_modify_index() &&
+            (legacy || !record->brief.terminal()))
+            assign_version(w, *record, job);
+        else if (legacy && continued.contains(record->alloc.task_group()))
+            legacy_continue_array(w, before, *record, job);
     }
-}
-
-JobPtr version_to_finish_in(const State& state, const AllocRecord& record) {
-    if (record.job->type() != model::kJobTypeBatch || record.brief.terminal() || !stores_runs(state))
-        return record.job;
-    const auto job = state.job(record.brief.ns, record.brief.job_id);
-    const bool continues = job && job->create_index() == record.job->create_index() &&
-                           job->version() != record.job->version() && !job->stop() &&
-                           keeps_progress(*record.job, *job, record.alloc.task_group());
-    return continues ? job : record.job;
 }
 
 void record_purged_run(StateWriter& w, const model::Job& job) {

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/apply.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -73,6 +74,29 @@ cmd::Command allocation(const std::string& id, const std::string& job) {
     alloc.set_desired_status("run");
     alloc.set_client_status("running");
     return command;
+}
+
+TEST(RunMigration, RecordsARunThatEndedBeforeRunsWereStored) {
+    Replica server;
+    auto batch = job("old");
+    batch.mutable_job_upsert()->mutable_job()->set_type("batch");
+    batch.mutable_job_upsert()->mutable_job()->mutable_task_groups(0)->set_count(1);
+    auto finished = allocation("a", "old");
+    finished.mutable_plan()->mutable_placements(0)->set_name("old.g[0]");
+    finished.mutable_plan()->mutable_placements(0)->set_client_status("complete");
+    ASSERT_TRUE(server.apply(batch) && server.apply(finished));
+    EXPECT_TRUE(server.state()->runs.empty());
+
+    cmd::Command upgrade, collect;
+    upgrade.mutable_feature_level()->set_level(4);
+    collect.mutable_reap()->add_allocs("a");
+    ASSERT_TRUE(server.apply(upgrade) && server.apply(collect));
+    server.restart();
+    const auto state = server.state();
+    EXPECT_EQ(RunResults(state->summary("default", "old")->progress()).at("g", 0).outcome(), "succeeded");
+    const auto record = latest_run_record(*state, "default", "old");
+    ASSERT_TRUE(record);
+    EXPECT_EQ(record->status(), "succeeded");
 }
 
 class FsmTest : public ::testing::Test {

@@ -83,6 +83,7 @@ void StateWriter::put_job(model::Job job, uint32_t versions_kept) {
 
     if (has_status_by_itself(job)) job.set_status(job_status(job));  // or finish() would write it once more
     const auto existing = s_.job(id.first, id.second);
+    if (!existing && is_run(job) && stores_results(s_)) attempts_[id];  // creates its results
     count_child(job, existing ? existing->status() : "", job.status());
     auto frozen = freeze(std::move(job));
     put<Jobs>(frozen);
@@ -164,6 +165,7 @@ void StateWriter::forget_purged(const JobId& id) {
 }
 
 void StateWriter::finish() {
+    record_results();
     for (const auto& id : stale_) forget_purged(id);
     for (auto& [node_id, node] : nodes_) {
         if (auto& of = *node.usage; !node.placed.empty()) {
@@ -196,10 +198,11 @@ std::string StateWriter::job_status(const model::Job& job) const {
     const bool stopped = job.stop();
     if (has_status_by_itself(job))
         return std::string(stopped ? model::kJobStatusDead : model::kJobStatusRunning);
-    bool any = false, live = false;
+    bool any = false, live = false, stopping = false;
     s_.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         any = true;
         live = !record->brief.terminal();
+        stopping = stopping || !record->brief.client_terminal;
         return !live;
     });
     if (live) return std::string(model::kJobStatusRunning);
@@ -217,6 +220,10 @@ std::string StateWriter::job_status(const model::Job& job) const {
         if (!model::eval_terminal(eval->status())) return std::string(model::kJobStatusPending);
     }
     if (!stopped && has_held_work(summary({job.namespace_(), job.id()})))
+        return std::string(model::kJobStatusPending);
+    // An array's next indexes wait for the slots of those that are stopping.
+    if (!stopped && stopping && stores_results(s_) &&
+        std::ranges::any_of(job.task_groups(), &model::TaskGroup::has_max_concurrent))
         return std::string(model::kJobStatusPending);
     if (stopped || any) return std::string(model::kJobStatusDead);
     return std::string(model::kJobStatusPending);
@@ -338,6 +345,11 @@ void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool han
     const JobId of(brief.ns, brief.job_id);
     count_summary(before.get(), *record, of);
     count_deployment(before.get(), *record);
+    if (record->job && model::runs_to_completion(record->job->type()) && stores_results(s_)) {
+        if (!before) attempts_[of].placed.push_back(record);
+        if (brief.client_terminal || (before && before->job != record->job))
+            attempts_[of].changed.push_back(record);
+    }
     if (brief.client_terminal) remove_services(ServiceRegistrations::ByAlloc, brief.id);
     stale_.insert(of);
     note(Allocs::kId, std::move(before), record);

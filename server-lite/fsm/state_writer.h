@@ -16,6 +16,8 @@
 
 namespace drover::server {
 
+class RunResults;
+
 class StateWriter {
  public:
     // `changes` gets one for each row that the command touches, however often it does. `cause`: see Change.
@@ -48,6 +50,11 @@ class StateWriter {
     void put_dependencies(const JobId& id, const std::vector<model::DependencyStatus>& dependencies);
     const model::JobSummary* summary(const JobId& id) const;  // with this command's changes; may be null
     void put_run_controls(const JobId& id, model::RunControls controls);
+    void put_results(const JobId& id, const RunResults& results);  // does nothing below their feature level
+    // Updates the results with the attempts that have begun or ended so far. finish() does this too.
+    void record_results();
+    // Ends a run. Nothing of it is queued any more.
+    void put_outcome(const JobId& id, const std::string& outcome);
     // Stores the record of a run that has ended, and drops the namespace's oldest if it has too many.
     void put_run_record(model::Run run);
     // Forgets the outcome of a job that runs again. If it `continues` the same run, also drops the record.
@@ -85,6 +92,11 @@ class StateWriter {
     void count_deployment(const AllocRecord* before, const AllocRecord& after);
     void refresh_status(const JobId& id);
     void refresh_outcome(const JobId& id);
+    struct AttemptChanges {
+        std::vector<AllocPtr> placed;
+        std::vector<AllocPtr> changed;  // they have ended, or belong to another job version now
+    };
+    void record_results(const model::Job& job, const AttemptChanges& changes);
     // Of a job that another is the pattern of, in the summary of that; empty: it did not exist, or does not
     // any more.
     void count_child(const model::Job& child, std::string_view before, std::string_view after);
@@ -112,6 +124,7 @@ class StateWriter {
     boost::unordered_flat_map<std::string, OnNode> nodes_;
     std::map<std::string, QuotaUse> quota_use_;  // by namespace
     std::map<JobId, model::JobSummary> summaries_;
+    std::map<JobId, AttemptChanges> attempts_;
     Ledger ledger_;
 };
 

@@ -108,15 +108,12 @@ void EvalRunner::fail_eval(const EvalBroker::Delivery& delivery) {
     auto failed = *eval;
     failed.set_status(std::string(model::kEvalStatusFailed));
     failed.set_status_description(fmt::format("maximum attempts reached ({})", attempts_max(eval->type())));
-    if (eval->type() == model::kJobTypeService || eval->type() == model::kJobTypeBatch) {
-        auto next =
-            blocked_eval(*eval, nullptr, replica_.store.snapshot()->index, replica_.runtime.new_uuid());
-        next.set_triggered_by(std::string(model::kTriggerMaxPlans));
-        next.set_status_description("created due to placement conflicts");
-        next.set_escaped_computed_class(true);
-        failed.set_blocked_eval(next.id());
-        *command.mutable_eval_upsert()->add_evals() = std::move(next);
-    }
+    auto next = blocked_eval(*eval, nullptr, replica_.store.snapshot()->index, replica_.runtime.new_uuid());
+    next.set_triggered_by(std::string(model::kTriggerMaxPlans));
+    next.set_status_description("created due to placement conflicts");
+    next.set_escaped_computed_class(true);
+    failed.set_blocked_eval(next.id());
+    *command.mutable_eval_upsert()->add_evals() = std::move(next);
     *command.mutable_eval_upsert()->add_evals() = std::move(failed);
     term_.propose(std::move(command),
                   [this, id = eval->id(), token = delivery.token](const Result<uint64_t>& index) {

@@ -6,10 +6,12 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/fsm/ledger.h"
+#include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"
 #include "server-lite/scheduler/volume_match.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -23,9 +25,23 @@ bool job_over(const JobPtr& job) {
     return !job || job->stop() || job->status() == model::kJobStatusDead;
 }
 
+// A sticky disk waits for the return of a system job's node, or for an operator to reschedule a failed
+// service.
+bool disk_awaits_successor(const AllocRecord& record, const JobPtr& job, int64_t cutoff) {
+    constexpr int64_t kDiskWaitNs = kHour * 24 * 7;
+    if (!job || job->stop() || model::runs_to_completion(job->type()) ||
+        record.brief.modify_time < cutoff - kDiskWaitNs)
+        return false;
+    const auto* group = model::find_group(*job, record.alloc.task_group());
+    if (!group || !(group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate())) return false;
+    return record.brief.server_terminal ? lacks_successor(*record.alloc) : !record.brief.over;
+}
+
 // An allocation cannot be collected while its client may run it or while rescheduling still needs it.
 bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cutoff) {
     if (!record.brief.client_terminal || record.brief.modify_time > cutoff) return false;
+    if (stopped_by_client_at(record, cutoff) > cutoff || disk_awaits_successor(record, job, cutoff))
+        return false;
     if (job_over(job)) return true;
     const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
     if (!alloc.next_allocation().empty()) return true;
@@ -96,10 +112,10 @@ struct Collector {
         const auto job = state.job(e.namespace_(), e.job_id());
         if (retained.contains(job)) return false;
         // A batch job's history is kept as long as the job.
-        const bool keep = model::runs_to_completion(e.type()) && job && !job->stop();
+        const bool keep = model::runs_to_completion(e.type()) && job;
         bool all = true;
         for (const auto& record : state.eval_allocs(e.id())) {
-            const bool old = job && record->job->job_modify_index() < job->job_modify_index();
+            const bool old = keep && !is_of_run(state, *job, *record);
             if ((keep && !old) || !alloc_collectible(*record, job, cutoff) || is_volume_claim(record, job) ||
                 needed_for_handover(state, *record))
                 all = false;
@@ -159,7 +175,7 @@ struct Collector {
                 node->status_updated_at() * kSecond > cutoffs.node)
                 return;
             for (const auto& record : state.node_allocs(node->id()))
-                if (!record->brief.terminal()) return;
+                if (!record->brief.terminal() || must_confirm_stop(*record)) return;
             out.add_nodes(node->id());
         });
     }

@@ -4,6 +4,7 @@
 #include "model/status.h"
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/state/pending_eval.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 
@@ -28,8 +29,14 @@ std::vector<model::Evaluation> node_evals(Runtime& runtime, const State& state, 
     std::map<JobId, JobPtr> jobs;
     for (const auto& record : state.node_allocs(node.id())) {
         const auto& alloc = record->brief;
-        if (alloc.terminal()) continue;
+        // A sysbatch job's interrupted index waits for its node. An array's stopping one gives up its slot if
+        // the node fails.
+        const bool awaited = record->job->type() == model::kJobTypeSysBatch
+                                 ? alloc.server_terminal
+                                 : record->job->type() == model::kJobTypeBatch && !alloc.client_terminal;
+        if (alloc.terminal() && !awaited) continue;
         auto job = state.job(alloc.ns, alloc.job_id);
+        if (alloc.terminal() && (!job || job->stop() || has_ended(state, *job))) continue;
         jobs.emplace(JobId{alloc.ns, alloc.job_id}, job ? job : record->job);
     }
     state.jobs.each([&](std::string_view, const JobPtr& job) {

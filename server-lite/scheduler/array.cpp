@@ -19,45 +19,34 @@ int64_t held_by_array_limit(const State& state, const model::Job& job) {
     return held;
 }
 
-bool is_finished_element(const model::Job& job, const AllocRecord& record) {
-    if (record.brief.client_status != model::kAllocClientComplete || record.brief.server_terminal ||
-        record.job->job_modify_index() != job.job_modify_index())
-        return false;
-    const auto* group = model::find_group(job, record.alloc.task_group());
-    if (!group || !group->has_max_concurrent()) return false;
-    // If the group tolerates disconnects, the allocation may have a duplicate to be reconciled with.
-    return group->disconnect().lost_after() == 0;
-}
-
 void detail::limit_arrays(Work& work, Reconciled& wanted) {
     std::map<std::string_view, int64_t> free;  // slots, by group
     for (const auto& group : work.job->task_groups())
         if (group.has_max_concurrent()) free[group.name()] = group.max_concurrent();
     if (free.empty()) return;
-    const auto occupy = [&](std::string_view group) {
+    // An index occupies a slot until its tasks have ended. Its next allocation waits for that, and inherits
+    // the slot.
+    std::set<std::string, std::less<>> occupying;
+    const auto occupy = [&](std::string_view group, std::string_view name) {
         const auto slots = free.find(group);
-        return slots == free.end() || slots->second-- > 0;
-    };
-    // The replacement of a running allocation takes over its slot: the client starts it when that has ended.
-    const auto inherits = [](const PlaceWish& wish) {
-        return wish.previous && !wish.previous->brief.client_terminal;
+        if (slots == free.end() || occupying.contains(name)) return true;
+        return slots->second-- > 0;
     };
     std::set<AllocPtr> leaving;
     for (const auto& stop : wanted.stop) leaving.insert(stop.alloc);
-    for (const auto& wish : wanted.place) {
-        if (!inherits(wish)) continue;
-        leaving.insert(wish.previous);
-        occupy(wish.group->name());
-    }
     work.state.allocs.each_in(Allocs::ByJob, Jobs::key(*work.job), [&](const AllocPtr& record) {
-        if (record->brief.terminal() || leaving.contains(record)) return;
-        const bool replaced = record->brief.client_status == model::kAllocClientUnknown &&
-                              !record->alloc->next_allocation().empty();
-        if (!replaced) occupy(record->alloc.task_group());
+        const auto& brief = record->brief;
+        if (brief.client_terminal) return;
+        if (is_cut_off(work.state.node(brief.node_id).get()) &&
+            (brief.server_terminal || leaving.contains(record) || !record->alloc->next_allocation().empty()))
+            return;
+        occupy(record->alloc.task_group(), brief.name);
+        // The slot of one that returns after it was given up may have been filled meanwhile.
+        if (!brief.server_terminal || record->alloc->alloc_states().empty()) occupying.emplace(brief.name);
     });
 
     for (auto& wish : std::exchange(wanted.place, {})) {
-        if (inherits(wish) || occupy(wish.group->name())) {
+        if (occupy(wish.group->name(), wish.name)) {
             wanted.place.push_back(std::move(wish));
             continue;
         }

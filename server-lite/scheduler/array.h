@@ -12,10 +12,6 @@ namespace drover::server {
 int64_t held_by_array_limit(const State& state, const model::Job& job);
 int64_t held_by_array_limit(const State& state, const model::Job& job, const model::TaskGroup& group);
 
-// Returns true for a completed element of an array in this version of the job. The reconciler needs only its
-// index, so it is never parsed.
-bool is_finished_element(const model::Job& job, const AllocRecord& record);
-
 namespace detail {
 // Removes the placements from `wanted` that would exceed a limit, and counts them as queued.
 void limit_arrays(Work& work, Reconciled& wanted);

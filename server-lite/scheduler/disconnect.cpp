@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/fallback.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
@@ -14,6 +15,17 @@ constexpr int64_t kKillTimeoutMin = 5 * kSecond;
 const model::TaskGroup& own_group(const AllocRecord& record) {
     const auto* group = model::find_group(*record.job, record.alloc->task_group());
     return group ? *group : model::TaskGroup::default_instance();
+}
+
+// Returns how long a client that is cut off needs to stop the group's tasks, or 0 if it leaves them running.
+int64_t self_stop_duration(const model::TaskGroup& group) {
+    if (group.disconnect().stop_on_client_after() == 0) return 0;
+    int64_t leader = 0, others = 0, sidecars = 0;  // they stop one after the other
+    for (const auto& task : group.tasks()) {
+        auto& stage = task.leader() ? leader : task.lifecycle().sidecar() ? sidecars : others;
+        stage = std::max({stage, kKillTimeoutMin, task.kill_timeout() + task.shutdown_delay()});
+    }
+    return group.disconnect().stop_on_client_after() + group.shutdown_delay() + leader + others + sidecars;
 }
 
 std::optional<double> chosen_score(const model::Allocation& alloc) {
@@ -48,13 +60,13 @@ int64_t disconnected_since(const model::Allocation& alloc, int64_t now) {
 }
 
 std::optional<int64_t> disconnect_deadline(const AllocRecord& record, int64_t now) {
-    const auto& block = own_group(record).disconnect();
-    if (block.has_replace() && !block.replace()) return std::nullopt;
-    return disconnected_since(*record.alloc, now) + block.lost_after();
+    if (is_irreplaceable(record)) return std::nullopt;
+    return disconnected_since(*record.alloc, now) + own_group(record).disconnect().lost_after();
 }
 
 bool survives_disconnect(const AllocRecord& record, const model::Node* node, int64_t now) {
     const auto& alloc = *record.alloc;
+    if (node && is_irreplaceable(record)) return true;  // even a pending one may have started
     if (!node || (alloc.client_status() != model::kAllocClientRunning && !is_unknown(alloc))) return false;
     const auto end = disconnect_deadline(record, now);
     return !end || (node->status() != model::kNodeStatusDown && *end > now);
@@ -68,11 +80,20 @@ bool awaits_reconnect(const State& state, const model::Node& node, int64_t now) 
 }
 
 int64_t stopped_by_client_at(const AllocRecord& record, int64_t now) {
-    const auto& group = own_group(record);
-    if (group.disconnect().stop_on_client_after() == 0) return 0;
-    int64_t kill = kKillTimeoutMin;
-    for (const auto& task : group.tasks()) kill = std::max(kill, task.kill_timeout() + task.shutdown_delay());
-    return disconnected_since(*record.alloc, now) + group.disconnect().stop_on_client_after() + kill;
+    // Any other status of an allocation that has been given up comes from its client, which is therefore
+    // back.
+    if (record.brief.terminal() && record.brief.client_status != model::kAllocClientLost) return 0;
+    const int64_t duration = self_stop_duration(own_group(record));
+    return duration == 0 ? 0 : disconnected_since(*record.alloc, now) + duration;
+}
+
+bool delays_successor(const State& state, const AllocRecord& record, int64_t now) {
+    if (record.brief.client_terminal) return stopped_by_client_at(record, now) > now;
+    const auto node = state.node(record.brief.node_id);
+    if (!node || !record.brief.server_terminal) return false;
+    if (!is_cut_off(node.get()) || must_confirm_stop(record)) return true;
+    const int64_t duration = self_stop_duration(own_group(record));
+    return duration > 0 && (node->status_updated_at() + 1) * kSecond + duration > now;
 }
 
 bool original_wins(const AllocRecord& original, const AllocRecord& replacement, const Fallback& fallback) {
@@ -80,7 +101,6 @@ bool original_wins(const AllocRecord& original, const AllocRecord& replacement, 
         return fallback.withholds(*replacement.job) || replacement.brief.client_terminal;
     if (replacement.job->job_modify_index() > original.job->job_modify_index()) return false;
     if (replacement.alloc->client_status() == model::kAllocClientFailed) return true;
-    if (replacement.alloc->client_status() == model::kAllocClientComplete) return false;
     const auto& rule = own_group(original).disconnect().reconcile();
     if (rule == "keep_original") return true;
     if (rule == "keep_replacement") return false;

@@ -23,8 +23,10 @@ bool survives_disconnect(const AllocRecord& record, const model::Node* node, int
 bool awaits_reconnect(const State& state, const model::Node& node, int64_t now);
 
 // Returns the time by which a disconnected client will have stopped the allocation on its own. Returns 0 if
-// the group does not set `stop_on_client_after`.
+// the group does not set `stop_on_client_after`, or if the client has reported since the loss.
 int64_t stopped_by_client_at(const AllocRecord& record, int64_t now);
+// Returns true if the allocation is stopped, but may still run, and no other one of its index may start yet.
+bool delays_successor(const State& state, const AllocRecord& record, int64_t now);
 
 // Chooses between a reconnected allocation and its replacement, by the `reconcile` setting of the original's
 // group.

@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/gang_end.h"
 
+#include "model/endings.h"
 #include "model/gang_lifecycle.h"
 #include "model/gangs.h"
 #include "model/job_compare.h"
+#include "model/runs.h"
 #include "model/status.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server::detail {
 namespace {
@@ -17,20 +21,13 @@ bool is_in_gang(const model::Job& job, std::string_view group, std::string_view 
     return found && found->gang() == gang;
 }
 
-bool is_of_current_job(const Work& work, const AllocRecord& record) {
-    return record.job->job_modify_index() == work.job->job_modify_index();
-}
-
-bool gang_leader_succeeded(const Work& work, const std::string& gang, const std::vector<AllocPtr>& allocs) {
+bool gang_leader_succeeded(const Work& work, const std::string& gang) {
     const auto& groups = work.job->task_groups();
     const auto first = std::ranges::find_if(
         groups, [&](const auto& group) { return group.gang() == gang && group.count() > 0; });
     if (first == groups.end()) return false;
-    const auto name = fmt::format("{}.{}[0]", work.job->id(), first->name());
-    return std::ranges::any_of(allocs, [&](const AllocPtr& record) {
-        return record->brief.name == name && record->brief.client_terminal &&
-               is_of_current_job(work, *record) && model::succeeded_as_leader(record->alloc.whole(), *first);
-    });
+    const RunResults results(work.state, *work.job, work.state.summaries.get(Jobs::key(*work.job)).get());
+    return results.at(first->name(), 0).outcome() == model::kRunSucceeded;
 }
 
 bool awaits_gang_member(const Work& work, const Reconciled& wanted, const std::string& gang) {
@@ -55,7 +52,7 @@ int64_t gang_start_time(const Work& work, const std::string& gang) {
         const int64_t limit = model::gang_time_limit(*record->job, gang);
         const int64_t began = deadline == 0 || limit == 0 ? record->brief.create_time : deadline - limit;
         if (began >= start) continue;
-        const bool current = is_of_current_job(work, *record);
+        const bool current = is_of_run(work.state, *work.job, *record);
         const bool same_run = holds_resources(*record)
                                   ? current || model::group_update(*record->job, *work.job, group) !=
                                                    model::GroupUpdate::Destructive
@@ -70,7 +67,7 @@ int64_t gang_start_time(const Work& work, const std::string& gang) {
 GangEnd gang_end(const Work& work, const Reconciled& wanted, const model::GangPolicy& policy,
                  const std::vector<AllocPtr>& allocs) {
     if (work.job->type() != model::kJobTypeBatch) return GangEnd::None;
-    if (policy.completion() == model::kCompletionLeader && gang_leader_succeeded(work, policy.name(), allocs))
+    if (policy.completion() == model::kCompletionLeader && gang_leader_succeeded(work, policy.name()))
         return GangEnd::Succeeded;
     // A gang that recovers together and holds nothing is requeued. Other gangs keep their deadline.
     const bool incomplete =
@@ -78,10 +75,9 @@ GangEnd gang_end(const Work& work, const Reconciled& wanted, const model::GangPo
     for (const auto& record : allocs) {
         const auto& alloc = *record->alloc;
         const int64_t deadline = alloc.gang().deadline();
-        if (deadline == 0 || !is_of_current_job(work, *record)) continue;
+        if (deadline == 0 || !is_of_run(work.state, *work.job, *record)) continue;
         const bool unfinished = !record->brief.server_terminal && (incomplete || holds_resources(*record));
-        if (alloc.client_description() == model::kTimeLimitExceeded ||
-            alloc.desired_description() == model::kGangTimedOut ||
+        if (timed_out(*record) || model::stop_reason(alloc) == model::STOP_GANG_TIMED_OUT ||
             (unfinished && deadline - work.now <= kRescheduleWindow))
             return GangEnd::TimedOut;
     }

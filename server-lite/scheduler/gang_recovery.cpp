@@ -1,13 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/gang_recovery.h"
 
+#include "model/endings.h"
 #include "model/gang_lifecycle.h"
 #include "model/gangs.h"
 #include "model/interruption.h"
+#include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/gang_end.h"
+#include "server-lite/scheduler/run_controls.h"
+#include "server-lite/state/attempts.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server::detail {
 namespace {
@@ -116,7 +121,7 @@ class GangRecovery {
                 auto& newest = found->second->record;
                 if (!newest || age_order(newest) < age_order(record)) std::swap(newest, record);
             }
-            if (record && holds_resources(*record)) stops_.add(stop_of(record, why::kNotNeeded));
+            if (record && holds_resources(*record)) stops_.add(stop_of(record, model::STOP_NOT_NEEDED));
         }
         std::erase_if(wanted_.place, [&](const PlaceWish& wish) {
             if (model::find_group(*work_.job, wish.group->name())->gang() != policy_.name()) return false;
@@ -134,21 +139,24 @@ class GangRecovery {
         if (!member.record) return GangMember::Unplaced;
         if (stops_.contains(member.record)) return GangMember::Displaced;
         const auto& alloc = *member.record->alloc;
-        const bool current = member.record->job->job_modify_index() == work_.job->job_modify_index() ||
-                             fallback_.applies(*member.group);
+        const bool current =
+            is_of_run(work_.state, *work_.job, *member.record) || fallback_.applies(*member.group);
         const bool failed = current && alloc.client_status() == model::kAllocClientFailed;
+        if (current && work_.job->type() == model::kJobTypeBatch &&
+            alloc.client_status() == model::kAllocClientComplete &&
+            is_complete(attempt_outcome(*member.record)))
+            return GangMember::Complete;
         if (model::server_terminal(alloc)) {
-            if (current && alloc.desired_description() == why::kGangFailed) return GangMember::Abandoned;
-            if (failed && alloc.desired_description() == why::kRescheduled) return GangMember::Failed;
+            if (current && model::stop_reason(alloc) == model::STOP_GANG_FAILED) return GangMember::Abandoned;
+            if (failed && model::stop_reason(alloc) == model::STOP_RESCHEDULED) return GangMember::Failed;
             return lacks_successor(alloc) ? GangMember::Displaced : GangMember::Unplaced;
         }
         // The reconciler reschedules a live allocation only if its node is disconnected.
         if (!model::client_terminal(alloc))
             return member.wish && member.wish->reschedule ? GangMember::Displaced : GangMember::Running;
         if (failed) return GangMember::Failed;
-        if (alloc.client_status() != model::kAllocClientComplete) return GangMember::Displaced;
-        return current && work_.job->type() == model::kJobTypeBatch ? GangMember::Complete
-                                                                    : GangMember::Unplaced;
+        return alloc.client_status() == model::kAllocClientComplete ? GangMember::Unplaced
+                                                                    : GangMember::Displaced;
     }
 
     bool is_any_forced() const {
@@ -179,13 +187,12 @@ class GangRecovery {
         if (is_any_forced()) return nullptr;
         for (const auto& member : members_) {
             if (model::allows_requeue(*member.group) || !member.record ||
-                member.phase == GangMember::Running || member.phase == GangMember::Complete ||
-                member.record->job->job_modify_index() != work_.job->job_modify_index())
+                member.phase == GangMember::Running || member.phase == GangMember::Complete)
                 continue;
-            const auto& alloc = *member.record->alloc;
-            if (alloc.desired_status() == model::kAllocDesiredEvict || alloc.desired_transition().migrate() ||
-                alloc.client_status() == model::kAllocClientLost || is_unreachable(*member.record) ||
-                alloc.desired_description() == why::kLost || model::ended_by_interruption(alloc))
+            // A gang that releases its resources while it waits for a reschedule has not been interrupted.
+            const auto reason = member.record->brief.stop_reason;
+            if (reason != model::STOP_GANG_REQUEUED && reason != model::STOP_GANG_RESTARTED &&
+                is_interrupted(work_.state, *work_.job, *member.record))
                 return &member;
         }
         return nullptr;
@@ -206,18 +213,19 @@ class GangRecovery {
         return abandoned;
     }
 
-    StopWish stop_of(const AllocPtr& record, std::string_view description) const {
-        return {record, description, std::string(is_unreachable(*record) ? model::kAllocClientLost : "")};
+    StopWish stop_of(const AllocPtr& record, model::StopReason reason) const {
+        return {record, reason, std::string(is_unreachable(*record) ? model::kAllocClientLost : "")};
     }
 
-    // The descriptions of the stopped members record why the gang ended, for later evaluations.
+    // The stop reasons of the members record why the gang ended, for later evaluations.
     void finish(GangEnd end) {
         const bool timed_out = end == GangEnd::TimedOut;
         for (const auto& member : members_) {
             if (member.phase == GangMember::Unplaced) continue;
-            const bool reported = member.record->alloc->client_description() == model::kTimeLimitExceeded;
+            const bool reported = server::timed_out(*member.record);
             if (timed_out ? !reported : member.phase != GangMember::Complete)
-                stops_.add(stop_of(member.record, timed_out ? model::kGangTimedOut : model::kGangCompleted));
+                stops_.add(stop_of(member.record,
+                                   timed_out ? model::STOP_GANG_TIMED_OUT : model::STOP_GANG_COMPLETED));
         }
         work_.notes.push_back(fmt::format("Gang {:?} ended because {}.", policy_.name(),
                                           timed_out ? "it reached its time limit" : "rank 0 succeeded"));
@@ -225,7 +233,7 @@ class GangRecovery {
 
     void fail(const GangMember& culprit, std::string_view reason) {
         for (const auto& member : members_)
-            if (holds(member)) stops_.add(stop_of(member.record, why::kGangFailed));
+            if (holds(member)) stops_.add(stop_of(member.record, model::STOP_GANG_FAILED));
         work_.notes.push_back(fmt::format("Gang {:?} failed: rank {} {}, so all members were stopped.",
                                           policy_.name(), rank_of(culprit), reason));
     }
@@ -239,7 +247,7 @@ class GangRecovery {
     std::string cause() const {
         const auto order = [&](const GangMember& member) {
             if (!member.missing()) return std::pair(2, int64_t{0});
-            const bool bystander = member.record->alloc->desired_description() == why::kGangRequeued;
+            const bool bystander = member.record->brief.stop_reason == model::STOP_GANG_REQUEUED;
             return std::pair(bystander ? 1 : 0, missing_since(member));
         };
         const auto& first = *std::ranges::min_element(members_, {}, order);
@@ -292,7 +300,7 @@ class GangRecovery {
         for (auto& member : members_) {
             if (!holds(member)) continue;
             const bool failed = member.phase == GangMember::Failed;
-            stops_.add(stop_of(member.record, failed ? why::kRescheduled : why::kGangRequeued));
+            stops_.add(stop_of(member.record, failed ? model::STOP_RESCHEDULED : model::STOP_GANG_REQUEUED));
             if (!failed) member.phase = GangMember::Displaced;
         }
     }
@@ -308,9 +316,9 @@ class GangRecovery {
             PlaceWish wish{member.name, member.group, unplaced ? nullptr : member.record, std::nullopt};
             wish.reschedule = member.phase == GangMember::Failed;
             if (holds(member))
-                wish.stop = stop_of(member.record, member.missing() ? why::kRescheduled
-                                                   : member.wish    ? why::kUpdating
-                                                                    : why::kGangRestarted);
+                wish.stop = stop_of(member.record, member.missing() ? model::STOP_RESCHEDULED
+                                                   : member.wish    ? model::STOP_UPDATING
+                                                                    : model::STOP_GANG_RESTARTED);
             placed_.insert(&member);
             wanted_.place.push_back(fallback_.resolve(std::move(wish)));
         }
@@ -395,7 +403,7 @@ std::vector<IncompleteGang> recover_gangs(Work& work, Reconciled& wanted) {
     if (gangs.empty() && orphans.empty()) return {};
 
     PlannedStops stops(work, wanted);
-    for (const auto& record : orphans) stops.add({record, why::kUpdating, ""});
+    for (const auto& record : orphans) stops.add({record, model::STOP_UPDATING, ""});
     for (auto& wish : wanted.place)
         if (wish.stop && orphans.contains(wish.stop->alloc)) wish.stop.reset();
     std::vector<IncompleteGang> out;

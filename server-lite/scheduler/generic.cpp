@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Service and batch jobs: reconcile, then place what is wanted.
+#include "model/endings.h"
 #include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/scheduler/array.h"
@@ -118,7 +119,7 @@ class Placements {
                      wish.previous->alloc->has_reschedule_tracker())
                 *alloc.mutable_reschedule_tracker() = wish.previous->alloc->reschedule_tracker();
         }
-        if (wish.stop) plan_stop(work_, *wish.stop->alloc, wish.stop->description, wish.stop->client_status);
+        if (wish.stop) plan_stop(work_, *wish.stop->alloc, wish.stop->reason, wish.stop->client_status);
         placer.placed(alloc);
         *plan_.add_placements() = std::move(alloc);
         return true;
@@ -227,13 +228,14 @@ void schedule_generic(Work& work, const Steer& steer) {
     std::vector<IncompleteGang> incomplete;
     if (work.placer) {
         incomplete = recover_gangs(work, wanted);
+        if (close_ended_run(work, wanted)) incomplete.clear();
         drop_requeues(work, wanted);
         hold_placements(work, wanted);
         limit_arrays(work, wanted);
     }
     work.desired = std::move(wanted.desired);
     add_deployment(work, std::move(wanted.deployment));
-    for (const auto& stop : wanted.stop) plan_stop(work, *stop.alloc, stop.description, stop.client_status);
+    for (const auto& stop : wanted.stop) plan_stop(work, *stop.alloc, stop.reason, stop.client_status);
     for (const auto& record : wanted.in_place) add_in_place(work, *record);
     for (const auto& record : wanted.disconnected) work.out.plan.add_disconnected(record->alloc->id());
     for (const auto& record : wanted.reconnected) work.out.plan.add_reconnected(record->alloc->id());

@@ -4,8 +4,10 @@
 #include "model/status.h"
 #include "model/volumes.h"
 #include "model/wire_fields.h"
+#include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
@@ -48,9 +50,6 @@ model::Handover::Predecessor describe_predecessor(const State& state, const Allo
     if (previous.brief.node_id == replacement.brief.node_id) return out;
     const auto node = state.node(previous.brief.node_id);
     const bool reachable = !is_cut_off(node.get());
-    // The replacement waits only for a reachable predecessor that is stopping. One that was replaced because
-    // its node disconnected keeps running.
-    out.set_stopping(reachable && previous.brief.server_terminal && !previous.brief.client_terminal);
     if (!disk_block(replacement).migrate()) {
         out.set_disk_error("it is on another node, and ephemeral_disk.migrate is not set");
     } else if (!reachable) {
@@ -101,7 +100,7 @@ const AllocRecord* unstarted_chain_end(const State& state, const AllocRecord& re
 
 bool expects_replacement(const State& state, const AllocRecord& record) {
     const auto job = state.job(record.brief.ns, record.brief.job_id);
-    if (!job || job->stop() || model::runs_on_every_node(job->type())) return false;
+    if (!job || job->stop()) return false;
     if (model::runs_to_completion(job->type()) && job->status() == model::kJobStatusDead) return false;
     if (record.brief.server_terminal) return lacks_successor(*record.alloc);
     return record.brief.client_status == model::kAllocClientFailed && record.alloc->next_allocation().empty();
@@ -109,7 +108,12 @@ bool expects_replacement(const State& state, const AllocRecord& record) {
 
 }  // namespace
 
-model::Handover handover_of(const State& state, const AllocRecord& record) {
+model::Handover handover_of(const State& state, const AllocRecord& record, int64_t now) {
+    // An allocation that is stopped because its predecessor has finished the work must never see the way
+    // clear.
+    const auto waits_for = [&](const AllocRecord& other) {
+        return record.brief.stop_reason == model::STOP_INDEX_FINISHED || delays_successor(state, other, now);
+    };
     model::Handover out;
     auto previous = record.brief.client_terminal ? nullptr : linked_alloc(state, record, kPreviousLink);
     if (!previous) add_offered_disks(state, record, nullptr, out);
@@ -118,10 +122,19 @@ model::Handover handover_of(const State& state, const AllocRecord& record) {
     for (size_t links = 0; previous && links < kChainWalkMax; ++links) {
         const bool has_room = out.predecessors_size() < kChainLengthMax;
         if (has_room) add_offered_disks(state, record, previous.get(), out);
-        if (has_room || (!previous->brief.client_terminal && has_started_task(*previous)))
-            *out.add_predecessors() = describe_predecessor(state, *previous, record);
+        if (has_room || (!previous->brief.client_terminal && has_started_task(*previous))) {
+            auto& predecessor = *out.add_predecessors() = describe_predecessor(state, *previous, record);
+            // A client sees a local predecessor end, but only the servers know whether batch work is left.
+            if (previous->brief.node_id != record.brief.node_id ||
+                model::runs_to_completion(record.job->type()))
+                predecessor.set_stopping(waits_for(*previous));
+        }
         previous = has_started_task(*previous) ? nullptr : linked_alloc(state, *previous, kPreviousLink);
     }
+    if (record.brief.client_status == model::kAllocClientPending &&
+        !model::wire_text(record.alloc.bytes(), model::Allocation::kAwaitedAllocationsFieldNumber).empty())
+        for (const auto& id : record.alloc->awaited_allocations())
+            if (const auto other = state.alloc(id); other && waits_for(*other)) out.add_awaited(id);
     const auto* last = record.brief.terminal() ? unstarted_chain_end(state, record) : nullptr;
     if (!last || !has_sticky_disk(*last)) return out;
     const bool placed = !last->brief.terminal();
@@ -129,6 +142,30 @@ model::Handover handover_of(const State& state, const AllocRecord& record) {
     out.set_disk_in_transit(placed && disk_block(*last).migrate() &&
                             last->brief.node_id != record.brief.node_id);
     return out;
+}
+
+void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan) {
+    if (plan.placements().empty() || !stores_results(state)) return;
+    std::set<std::string_view> planned;
+    for (const auto& stop : plan.stops()) planned.insert(stop.alloc_id());
+    const bool per_node = model::runs_on_every_node(state.job(plan.namespace_(), plan.job_id())->type());
+    using Index = std::pair<std::string_view, std::string_view>;  // name and node
+    std::multimap<Index, std::string_view> stopping;
+    state.allocs.each_in(Allocs::ByJob, job_key(plan.namespace_(), plan.job_id()),
+                         [&](const AllocPtr& record) {
+                             const auto& brief = record->brief;
+                             if (brief.client_terminal ? delays_successor(state, *record, now)
+                                                       : brief.server_terminal || planned.contains(brief.id))
+                                 stopping.emplace(Index(brief.name, per_node ? brief.node_id : ""), brief.id);
+                         });
+    for (auto& alloc : *plan.mutable_placements()) {
+        if (alloc.deployment_status().canary()) continue;
+        const auto [first, last] =
+            stopping.equal_range(Index(alloc.name(), per_node ? std::string_view(alloc.node_id()) : ""));
+        for (auto at = first; at != last; ++at)
+            if (at->second != alloc.previous_allocation())
+                alloc.add_awaited_allocations(std::string(at->second));
+    }
 }
 
 bool needed_for_handover(const State& state, const AllocRecord& record) {

@@ -3,13 +3,17 @@
 // disk (the handover). These functions work that out from the chain of replacements, for responses to clients
 // and for garbage collection. Pure.
 #pragma once
+#include "proto/raft/command.pb.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
 // Returns the allocation's predecessors and disk locations. The result contains tokens for fetching disks, so
 // send it only to the allocation's own client.
-model::Handover handover_of(const State& state, const AllocRecord& record);
+model::Handover handover_of(const State& state, const AllocRecord& record, int64_t now);
+
+// Makes the plan's placements wait for all other allocations of their indexes that are stopping.
+void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan);
 
 // Returns true if this finished allocation must not be garbage-collected yet. A replacement that has not
 // started may need its ephemeral disk, or its previous_allocation field to find older allocations to wait

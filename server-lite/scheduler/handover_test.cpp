@@ -50,7 +50,7 @@ class HandoverTest : public testing::Test {
             state_.allocs.put(std::make_shared<AllocRecord>(packed_alloc(each), job_, false));
         return *state_.alloc(alloc.id());
     }
-    model::Handover handover(const model::Allocation& alloc) { return handover_of(state_, stored(alloc)); }
+    model::Handover handover(const model::Allocation& alloc) { return handover_of(state_, stored(alloc), 0); }
 
     const std::shared_ptr<model::Job> job_ = std::make_shared<model::Job>();
     State state_;

@@ -124,9 +124,15 @@ AllocSet Placer::staying(const model::TaskGroup& group, const std::vector<AllocP
     for (const auto& record : records) {
         const auto* column = column_of(record->alloc->node_id());
         v.volumes.set_name(record->alloc->name());
-        if (!column || !suits(group, *column->node, *record) ||
-            !room(v, *column, *column->usage, record.get()).exhausted.empty())
-            continue;
+        if (!column || !suits(group, *column->node, *record)) continue;
+        if (!room(v, *column, *column->usage, record.get()).exhausted.empty()) {
+            // Preempted and lost allocations overfill a node until they have stopped. That displaces nobody.
+            NodeUsage lasting = *column->usage;
+            for (const auto& other : state_.node_allocs(column->node->id()))
+                if (other->brief.server_terminal && holds_resources(*other))
+                    subtract_usage(lasting, *other->alloc);
+            if (!room(v, *column, lasting, record.get()).exhausted.empty()) continue;
+        }
         restored(*record);
         out.emplace(record->alloc->id(), record);
     }

@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/prefetch.h"
 
 #include "base/clock.h"
+#include "model/endings.h"
 #include "model/image_tasks.h"
 #include "model/status.h"
 #include "server-lite/scheduler/place.h"
@@ -32,8 +33,8 @@ PrefetchGate::PrefetchGate(const State& state, const model::Evaluation& eval, in
         job_ = state.job(eval.namespace_(), eval.job_id());
 }
 
-bool PrefetchGate::is_update(const AllocRecord& old, std::string_view stop_reason) const {
-    return job_ && (stop_reason == why::kUpdating || stop_reason == why::kGangRestarted) &&
+bool PrefetchGate::is_update(const AllocRecord& old, model::StopReason stop_reason) const {
+    return job_ && (stop_reason == model::STOP_UPDATING || stop_reason == model::STOP_GANG_RESTARTED) &&
            old.brief.client_status == model::kAllocClientRunning &&
            old.job->job_modify_index() != job_->job_modify_index();
 }
@@ -44,14 +45,14 @@ RowPtr<Prefetches> PrefetchGate::current_request(const std::string& alloc_id) co
 }
 
 bool PrefetchGate::holds(const PlaceWish& wish) const {
-    return wish.stop && is_update(*wish.stop->alloc, wish.stop->description) &&
+    return wish.stop && is_update(*wish.stop->alloc, wish.stop->reason) &&
            (passes_ >= kPrefetchPassesMax || held_.contains(wish.stop->alloc->brief.id));
 }
 
 std::string PrefetchGate::preferred_node(const PlaceWish& wish) const {
     if (const auto planned = first_pass_.find(wish.name); planned != first_pass_.end() && !wish.canary)
         return planned->second.node_id;
-    if (!wish.stop || !is_update(*wish.stop->alloc, wish.stop->description)) return "";
+    if (!wish.stop || !is_update(*wish.stop->alloc, wish.stop->reason)) return "";
     const auto& old = wish.stop->alloc->brief;
     if (const auto request = current_request(std::string(old.id))) return request->replacement().node_id();
     // Only the running task's node has the values of its templates and secrets.
@@ -75,7 +76,7 @@ std::vector<const model::Allocation*> PrefetchGate::updates_of(const cmd::Plan& 
     if (!job_ || plan.placements().empty()) return {};
     std::set<std::string_view> stopped, recovering_gangs;
     for (const auto& stop : plan.stops())
-        if (const auto old = state_.alloc(stop.alloc_id()); old && is_update(*old, stop.description()))
+        if (const auto old = state_.alloc(stop.alloc_id()); old && is_update(*old, stop.reason()))
             stopped.insert(stop.alloc_id());
     if (stopped.empty()) return {};
     const auto gang_of = [&](const model::Allocation& alloc) {

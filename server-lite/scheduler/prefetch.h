@@ -9,6 +9,7 @@
 #include <map>
 #include <set>
 
+#include "model/endings.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/state/state.h"
 
@@ -40,7 +41,7 @@ class PrefetchGate {
         bool preempts;
     };
 
-    bool is_update(const AllocRecord& old, std::string_view stop_reason) const;
+    bool is_update(const AllocRecord& old, model::StopReason stop_reason) const;
     std::vector<const model::Allocation*> updates_of(const cmd::Plan& plan) const;
     RowPtr<Prefetches> current_request(const std::string& alloc_id) const;
     // Returns true if the replacement need not wait. In the first pass, also records its request.

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/reconcile.h"
 
+#include "model/endings.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/alloc_names.h"
-#include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/run_controls.h"
@@ -18,20 +18,17 @@ class Reconciler {
         : in_(in), rollout_(in.state, in.eval, in.job, in.deployment, seeded) {}
 
     Reconciled run() {
-        std::map<std::string, AllocSet> groups;
-        const auto& eval = in_.eval;
-        for (const auto& record : in_.state.job_allocs(eval.namespace_(), eval.job_id()))
-            if (batch_ && !in_.job->stop() && is_finished_element(*in_.job, *record))
-                finished_[record->alloc.task_group()].push_back(model::alloc_index(record->brief.name));
-            else
+        GroupAllocs groups;
+        if (batch_ && !in_.job->stop())
+            groups = set_aside_indexes(in_, finished_, out_);
+        else
+            for (const auto& record : in_.state.job_allocs(in_.eval.namespace_(), in_.eval.job_id()))
                 groups[record->alloc->task_group()].emplace(record->alloc->id(), record);
         if (!in_.job || in_.job->stop()) {
             for (const auto& [name, allocs] : groups) stop_all(name, allocs);
             out_.deployment = rollout_.finish(false);
             return std::move(out_);
         }
-        for (const auto& group : in_.job->task_groups())
-            set_aside_indexes(in_, group, groups[group.name()], finished_[group.name()], out_);
         for (const auto& [name, allocs] : groups)
             if (!model::find_group(*in_.job, name)) stop_all(name, allocs);
         // Who leaves is known of all groups before anybody is asked whether there is a place to stay.
@@ -45,22 +42,23 @@ class Reconciler {
     }
 
  private:
-    void stop(const AllocPtr& record, std::string_view description, std::string client_status = "") {
+    void stop(const AllocPtr& record, model::StopReason reason, bool lost = false) {
         in_.leaves(*record);
-        out_.stop.push_back({record, description, std::move(client_status)});
+        out_.stop.push_back({record, reason, std::string(lost ? model::kAllocClientLost : "")});
+        auto& desired = out_.desired[record->alloc->task_group()];
+        if (reason != model::STOP_MIGRATING) desired.set_stop(desired.stop() + 1);
     }
 
     void stop_all(const std::string& name, const AllocSet& allocs) {
-        auto& desired = out_.desired[name];
+        out_.desired.try_emplace(name);
         for (const auto& [id, record] : allocs)
-            if (!model::server_terminal(*record->alloc)) stop_unneeded(record, desired);
+            if (!model::server_terminal(*record->alloc)) stop_unneeded(record);
     }
 
-    void stop_unneeded(const AllocPtr& record, model::DesiredUpdates& desired) {
+    void stop_unneeded(const AllocPtr& record) {
         const bool lost =
             !model::client_terminal(*record->alloc) && is_gone(in_.state, record->alloc->node_id());
-        stop(record, lost ? why::kLost : why::kNotNeeded, lost ? std::string(model::kAllocClientLost) : "");
-        desired.set_stop(desired.stop() + 1);
+        stop(record, lost ? model::STOP_NODE_LOST : model::STOP_NOT_NEEDED, lost);
     }
 
     struct Sorted {
@@ -75,7 +73,7 @@ class Reconciler {
     struct Group {
         const model::TaskGroup& group;
         const AllocSet& allocs;
-        int64_t count;  // without the finished elements of an array
+        int64_t count;  // without the finished indexes of a batch job
         AllocNames names;
         Sorted sorted = {};
         Sorted canaries = {};  // that nobody has promoted: they are there beside the count
@@ -90,22 +88,15 @@ class Reconciler {
             const auto& alloc = *record->alloc;
             const bool canary = alloc.deployment_status().canary();
             if (canary && !rollout_.tries(alloc)) {
-                if (!model::server_terminal(alloc)) stop_unneeded(record, out_.desired[group.name()]);
+                if (!model::server_terminal(alloc)) stop_unneeded(record);
                 continue;
             }
             Sorted& s = canary ? of.canaries : of.sorted;
-            const bool old = record->job->version() < in_.job->version() ||
-                             record->job->create_index() < in_.job->create_index();
             if (lacks_successor(alloc) && record->job->create_index() == in_.job->create_index()) {
                 s.missed.emplace(id, record);
                 continue;
             }
-            if (batch_ && model::terminal(alloc) && old) continue;
-            if (model::server_terminal(alloc)) {
-                if (batch_ && ran_successfully(alloc) && alloc.next_allocation().empty())
-                    s.keep.emplace(id, record);
-                continue;
-            }
+            if (model::server_terminal(alloc)) continue;
             if (model::client_terminal(alloc)) {
                 sort_terminal(group, record, s);
             } else if (is_away(alloc) &&
@@ -134,8 +125,7 @@ class Reconciler {
         const bool replaced = !alloc.next_allocation().empty();
         if (!survives_disconnect(*record, in_.state.node(alloc.node_id()).get(), in_.now)) {
             if (!replaced) return static_cast<void>(s.lost.emplace(alloc.id(), record));
-            desired.set_stop(desired.stop() + 1);
-            return stop(record, why::kLost, std::string(model::kAllocClientLost));
+            return stop(record, model::STOP_NODE_LOST, true);
         }
         if (!is_unknown(alloc)) {
             out_.disconnected.push_back(record);
@@ -181,8 +171,7 @@ class Reconciler {
         auto& desired = out_.desired[of.group.name()];
         for (const auto& [name, record] : named) {
             if (losers.contains(record->alloc->id())) {
-                stop(record, why::kReconnected);
-                desired.set_stop(desired.stop() + 1);
+                stop(record, model::STOP_DUPLICATE);
             } else if (is_back(*record->alloc) && !record->alloc->next_allocation().empty()) {
                 out_.reconnected.push_back(record);
                 desired.set_reconnect(desired.reconnect() + 1);
@@ -198,17 +187,12 @@ class Reconciler {
             return false;
         if (!model::client_terminal(other)) return !is_away(other);
         return other.next_allocation().empty() && other.create_index() > back.create_index() &&
-               (other.client_status() == model::kAllocClientFailed || (batch_ && ran_successfully(other)));
+               other.client_status() == model::kAllocClientFailed;
     }
 
     void sort_terminal(const model::TaskGroup& group, const AllocPtr& record, Sorted& s) {
         const auto& alloc = *record->alloc;
-        if (!alloc.next_allocation().empty()) return;  // replaced already
-        if (alloc.client_status() == model::kAllocClientComplete) {
-            if (batch_) s.keep.emplace(alloc.id(), record);
-            return;  // a service's is simply missing
-        }
-        if (alloc.client_status() == model::kAllocClientLost) return;
+        if (!alloc.next_allocation().empty() || alloc.client_status() != model::kAllocClientFailed) return;
         if (alloc.desired_transition().force_reschedule() && may_reschedule(group)) {
             s.again.emplace(alloc.id(), record);
             return;
@@ -233,6 +217,7 @@ class Reconciler {
         Sorted& s = out.sorted;
         out.count = count_until_promotion(out);
         out.names = {in_.job->id(), group.name(), out.count};
+        stop_beyond_count(out);
         for (const auto* set : {&s.keep, &s.migrate, &s.again, &s.lost, &s.away, &s.absent})
             for (const auto& [id, record] : *set) out.names.take(record->alloc->name());
         auto& desired = out_.desired[group.name()];
@@ -241,13 +226,12 @@ class Reconciler {
                 --out.count;
                 desired.set_ignore(desired.ignore() + 1);
             }
-        if (rollout_.promoted(group.name())) stop_succeeded(s, out.names, desired);
-        stop_excess(out.count, s, out.names, desired);
+        if (rollout_.promoted(group.name())) stop_succeeded(s, out.names);
+        stop_excess(out.count, s, out.names);
         for (const auto* migrating : {&s.migrate, &out.canaries.migrate})
             for (const auto& [id, record] : *migrating)
-                stop(record, why::kMigrating);  // also without room for the next one
-        for (const auto& [id, record] : out.canaries.lost)
-            stop(record, why::kLost, std::string(model::kAllocClientLost));
+                stop(record, model::STOP_MIGRATING);  // also without room for the next one
+        for (const auto& [id, record] : out.canaries.lost) stop(record, model::STOP_NODE_LOST, true);
         return out;
     }
 
@@ -308,8 +292,9 @@ class Reconciler {
                       desired.destructive_update() + desired.in_place_update() + desired.canary(), allocs,
                       tried);
         const bool settled = destructive.empty() && desired.in_place_update() == 0 && missing == 0 &&
-                             replaced == 0 && s.migrate.empty() && s.later.empty();
-        return settled && rollout_.done(group, s.keep);
+                             replaced == 0 && s.migrate.empty() && s.later.empty() &&
+                             (s.away.empty() || !s.keep.empty());
+        return settled && rollout_.done(group, s.keep) && rollout_.done(group, s.away);
     }
 
     // Returns the count up to which allocations without a predecessor are placed now.
@@ -343,8 +328,8 @@ class Reconciler {
         there.insert(of.canaries.away.begin(), of.canaries.away.end());
         for (const auto& [id, record] : of.canaries.again) {
             there.emplace(id, record);
-            PlaceWish wish{record->alloc->name(), &of.group, record, StopWish{record, why::kRescheduled, ""},
-                           true};
+            PlaceWish wish{record->alloc->name(), &of.group, record,
+                           StopWish{record, model::STOP_RESCHEDULED, ""}, true};
             wish.canary = true;
             out_.place.push_back(std::move(wish));
             desired.set_reschedule_now(desired.reschedule_now() + 1);
@@ -364,7 +349,7 @@ class Reconciler {
     }
 
     // Each promoted canary takes the place of the old allocation that has its name.
-    void stop_succeeded(Sorted& s, AllocNames& names, model::DesiredUpdates& desired) {
+    void stop_succeeded(Sorted& s, AllocNames& names) {
         std::set<std::string> taken;
         for (const auto& [id, record] : s.keep)
             if (runs_this_version(*record)) taken.insert(record->alloc->name());
@@ -373,13 +358,32 @@ class Reconciler {
                 const auto& record = entry.second;
                 if (runs_this_version(*record) || !taken.contains(record->alloc->name())) return false;
                 names.free(record->alloc->name());
-                stop_unneeded(record, desired);
+                stop_unneeded(record);
                 return true;
             });
     }
 
-    // Stops allocations beyond the count: migrating ones first, then in the order of sort_for_stopping().
-    void stop_excess(int64_t count, Sorted& s, AllocNames& names, model::DesiredUpdates& desired) {
+    // Stops the indexes that a lower count removes. After a failed update, stop_excess() chooses instead, so
+    // that working allocations stay. A service's allocation that already had too high an index fills in for a
+    // free one.
+    void stop_beyond_count(Group& of) {
+        Sorted& s = of.sorted;
+        if (fallback_.applies(of.group)) return;
+        for (auto* set : {&s.keep, &s.migrate, &s.again, &s.lost, &s.away, &s.absent})
+            std::erase_if(*set, [&](const auto& entry) {
+                const auto& record = entry.second;
+                const int64_t index = model::alloc_index(record->brief.name);
+                if (index < of.count ||
+                    (!batch_ && index >= model::find_group(*record->job, of.group.name())->count()))
+                    return false;
+                stop(record, model::STOP_NOT_NEEDED, set == &s.lost);
+                return true;
+            });
+    }
+
+    // Stops what still exceeds the count: migrating allocations first, then in the order of
+    // sort_for_stopping().
+    void stop_excess(int64_t count, Sorted& s, AllocNames& names) {
         int64_t excess = static_cast<int64_t>(s.keep.size() + s.migrate.size()) - count;
         if (excess <= 0) return;
         auto shrink = [&](AllocSet& set) {
@@ -391,10 +395,9 @@ class Reconciler {
             for (const auto& record : live) {
                 if (excess <= 0) return;
                 --excess;
-                stop(record, why::kNotNeeded);
+                stop(record, model::STOP_NOT_NEEDED);
                 names.free(record->alloc->name());
                 set.erase(record->alloc->id());
-                desired.set_stop(desired.stop() + 1);
             }
         };
         shrink(s.migrate);
@@ -448,20 +451,19 @@ class Reconciler {
             if (have + placed < of.count) place(record, std::nullopt, true);
         for (const auto& [id, record] : s.again) {
             if (have + placed >= of.count) break;
-            place(record, StopWish{record, why::kRescheduled, ""}, true);
+            place(record, StopWish{record, model::STOP_RESCHEDULED, ""}, true);
             desired.set_reschedule_now(desired.reschedule_now() + 1);
         }
         for (const auto& [id, record] : s.lost) {
             const bool again = have + placed < of.count;
-            stop(record, again ? why::kLost : why::kNotNeeded, std::string(model::kAllocClientLost));
-            desired.set_stop(desired.stop() + 1);
+            stop(record, again ? model::STOP_NODE_LOST : model::STOP_NOT_NEEDED, true);
             if (again && !may_still_run(record)) place(record, std::nullopt, false);
         }
         for (const auto& [id, record] : s.missed) {
             if (have + placed >= of.count) break;
             if (!of.names.take_if_free(record->alloc->name())) continue;  // another has its place by now
-            if (record->alloc->desired_description() == why::kLost && may_still_run(record)) continue;
-            place(record, std::nullopt, record->alloc->desired_description() == why::kRescheduled);
+            if (record->brief.stop_reason == model::STOP_NODE_LOST && may_still_run(record)) continue;
+            place(record, std::nullopt, record->brief.stop_reason == model::STOP_RESCHEDULED);
         }
         return placed;
     }
@@ -472,8 +474,8 @@ class Reconciler {
         for (const auto& record : destructive) {
             const bool now = limit - placed > 0;
             if (limit-- > 0)
-                out_.place.push_back(
-                    {record->alloc->name(), &group, record, StopWish{record, why::kUpdating, ""}, false, !now});
+                out_.place.push_back({record->alloc->name(), &group, record,
+                                      StopWish{record, model::STOP_UPDATING, ""}, false, !now});
             if (now)
                 desired.set_destructive_update(desired.destructive_update() + 1);
             else
@@ -485,7 +487,7 @@ class Reconciler {
     Rollout rollout_;
     const Fallback fallback_{in_.state, in_.job};
     const bool batch_ = in_.job && in_.job->type() == model::kJobTypeBatch;
-    std::map<std::string_view, std::vector<int64_t>> finished_;  // by group: indexes that need no allocation
+    GroupIndexes finished_;  // indexes that need no allocation
     Reconciled out_;
 };
 

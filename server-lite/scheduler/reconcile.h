@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "model/endings.h"
 #include "server-lite/scheduler/rollout.h"
-#include "server-lite/state/stop_reasons.h"
 
 namespace drover::server {
 
@@ -16,7 +16,7 @@ inline constexpr int64_t kRescheduleWindow = kSecond;  // what is due this soon 
 
 struct StopWish {
     AllocPtr alloc;
-    std::string_view description;
+    model::StopReason reason;
     std::string client_status;  // "lost" or empty
 };
 
@@ -64,13 +64,6 @@ struct Reconciled {
     std::map<std::string, int64_t> held;      // by group: placements that wait for `job release`
     DeploymentPlan deployment;
 };
-
-// Stopped or preempted so that another takes its place, but there was no room for that one yet. What the
-// client says of it since does not matter: it also calls complete what it was told to kill.
-bool lacks_successor(const model::Allocation& alloc);
-
-// Returns true if the allocation is complete, and was not stopped as the duplicate of a reconnected one.
-bool ran_successfully(const model::Allocation& alloc);
 
 Reconciled reconcile(const ReconcileInput& input, Seeded& seeded);
 

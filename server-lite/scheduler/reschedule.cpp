@@ -3,6 +3,7 @@
 // attempts.
 #include "base/clock.h"
 #include "model/clock_skew.h"
+#include "model/endings.h"
 #include "model/interruption.h"
 #include "model/status.h"
 #include "server-lite/scheduler/reconcile.h"
@@ -28,20 +29,6 @@ int64_t delay_of(const model::RescheduleEvent& event, const model::ReschedulePol
 }
 
 }  // namespace
-
-bool ran_successfully(const model::Allocation& alloc) {
-    return alloc.client_status() == model::kAllocClientComplete &&
-           alloc.desired_description() != why::kReconnected;
-}
-
-bool lacks_successor(const model::Allocation& alloc) {
-    if (!model::server_terminal(alloc) || !alloc.next_allocation().empty()) return false;
-    const auto& description = alloc.desired_description();
-    return description == why::kMigrating || description == why::kLost || description == why::kUpdating ||
-           description == why::kRescheduled || description == why::kGangRequeued ||
-           description == why::kGangRestarted || ended_since_snapshot(alloc) ||
-           alloc.desired_status() == model::kAllocDesiredEvict;
-}
 
 bool lacks_follow_up(const State& state, const model::Allocation& alloc, int64_t now) {
     const auto followup = state.eval(alloc.followup_eval_id());
@@ -104,7 +91,7 @@ model::RescheduleTracker next_tracker(const model::Allocation& previous, const m
     const int64_t failed = failed_at(previous);
     auto tracker = previous.reschedule_tracker();
     if (model::is_requeued_after_fault(previous, group)) {
-        model::count_requeue_after_fault(tracker);
+        if (previous.end_cause() != model::END_DISCONNECTED) model::count_requeue_after_fault(tracker);
         return tracker;
     }
     tracker.clear_events();

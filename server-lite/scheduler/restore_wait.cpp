@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/restore_wait.h"
 
+#include "model/endings.h"
 #include "model/status.h"
 #include "server-lite/state/restore.h"
 
@@ -10,7 +11,8 @@ namespace {
 // Returns true if the allocation was replaced after the snapshot, and no node has reported its last
 // successor.
 bool successor_is_unreported(const Work& work, const PlaceWish& wish) {
-    if (!wish.previous || wish.previous->alloc->desired_description() != kReplacedSinceSnapshot) return false;
+    if (!wish.previous || wish.previous->brief.stop_reason != model::STOP_REPLACED_SINCE_SNAPSHOT)
+        return false;
     return std::ranges::none_of(kept_allocs(work.state, *work.job, wish.name), [&](const KeptOnNode& kept) {
         return !kept.alloc->replaced() && kept.alloc->create_index() > wish.previous->brief.create_index;
     });

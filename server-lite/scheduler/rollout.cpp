@@ -153,7 +153,11 @@ bool Rollout::done(const model::TaskGroup& group, const AllocSet& kept) const {
 
 void Rollout::want(const model::TaskGroup& group, int64_t total, uint64_t updated, const AllocSet& allocs,
                    int64_t canaries) {
-    if (deployment_ || !rolls(group) || total == 0) return;
+    // Allocations that were disconnected during a successful deployment need another to be updated in steps.
+    const bool resumes = succeeded() && job_->type() == model::kJobTypeService &&
+                         !deployment_->is_multiregion() && updated > 0 &&
+                         total > static_cast<int64_t>(updated);
+    if ((deployment_ && !resumes) || !rolls(group) || total == 0) return;
     const bool placed_before = std::any_of(allocs.begin(), allocs.end(), [&](const auto& alloc) {
         const model::Job& job = *alloc.second->job;
         return job.job_modify_index() == job_->job_modify_index() &&

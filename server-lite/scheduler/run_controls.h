@@ -7,12 +7,21 @@
 
 namespace drover::server {
 
-// Adds to `skipped` the group's cancelled indexes, and the held ones that have no allocation, so that the
-// reconciler turns to the others. Stops the allocations of cancelled indexes, and removes them from `allocs`.
-void set_aside_indexes(const ReconcileInput& in, const model::TaskGroup& group, AllocSet& allocs,
-                       std::vector<int64_t>& skipped, Reconciled& out);
+using GroupAllocs = std::map<std::string, AllocSet>;
+using GroupIndexes = std::map<std::string_view, std::vector<int64_t>>;
+
+// Returns the allocations of a batch job that the reconciler must look at. Adds to `skipped` the indexes that
+// need no allocation: finished and cancelled ones, whose allocations it stops, and held ones that have none.
+GroupAllocs set_aside_indexes(const ReconcileInput& in, GroupIndexes& skipped, Reconciled& out);
+// Returns true if the allocation belongs to the current run, and was or is being preempted or interrupted.
+bool is_interrupted(const State& state, const model::Job& job, const AllocRecord& record);
 
 namespace detail {
+
+// Returns true if the run has ended, and therefore starts nothing without a retry.
+bool has_outcome(const Work& work);
+// Removes all placements of such a run, unless a reschedule policy has a say. Returns true if it applies.
+bool close_ended_run(const Work& work, Reconciled& wanted);
 
 // Removes the replacements of preempted and interrupted allocations that are not to be requeued. Gangs that
 // recover together are left to recover_gangs().

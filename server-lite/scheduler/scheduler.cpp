@@ -4,10 +4,12 @@
 #include <google/protobuf/util/message_differencer.h>
 
 #include "base/clock.h"
+#include "model/endings.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/forecast.h"
+#include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
@@ -27,7 +29,7 @@ bool handles_trigger(std::string_view type, std::string_view trigger) {
                        model::kTriggerNodeDrain, model::kTriggerAllocStop, model::kTriggerQueuedAllocs,
                        model::kTriggerPreemption, model::kTriggerFailedFollowUp, model::kTriggerRollingUpdate,
                        model::kTriggerDeploymentWatcher, model::kTriggerScaling, model::kTriggerReconnect,
-                       model::kTriggerMaxDisconnectTimeout, kTriggerRestore})
+                       model::kTriggerMaxDisconnectTimeout, model::kTriggerMaxPlans, kTriggerRestore})
         if (trigger == known) return true;
     return type == model::kJobTypeSysBatch && trigger == model::kTriggerPeriodicJob;
 }
@@ -78,28 +80,28 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     alloc.mutable_volumes()->insert(option.volumes.begin(), option.volumes.end());
     for (const auto& victim : option.victims) {
         alloc.add_preempted_allocations(victim->alloc->id());
-        add_stop(
-            work, *victim,
-            "Preempted by alloc ID " + alloc.id() + (option.reclaims ? " to reclaim guaranteed quota" : ""));
+        add_stop(work, *victim, option.reclaims ? model::STOP_QUOTA_RECLAIMED : model::STOP_PREEMPTED);
         auto& stop = *work.out.plan.mutable_stops()->rbegin();
         stop.set_desired_status(std::string(model::kAllocDesiredEvict));
         stop.set_preempted_by(alloc.id());
+        stop.set_description(model::stop_description(stop.reason(), alloc.id()));
     }
     return alloc;
 }
 
-void add_stop(Work& work, const AllocRecord& record, std::string_view description,
+void add_stop(Work& work, const AllocRecord& record, model::StopReason reason,
               std::string_view client_status) {
-    plan_stop(work, record, description, client_status);
+    plan_stop(work, record, reason, client_status);
     if (work.placer) work.placer->stopped(record);
 }
 
-void plan_stop(Work& work, const AllocRecord& record, std::string_view description,
+void plan_stop(Work& work, const AllocRecord& record, model::StopReason reason,
                std::string_view client_status) {
     auto& stop = *work.out.plan.add_stops();
     stop.set_alloc_id(record.alloc->id());
     stop.set_desired_status(std::string(model::kAllocDesiredStop));
-    stop.set_description(std::string(description));
+    stop.set_reason(reason);
+    stop.set_description(model::stop_description(reason));
     stop.set_client_status(std::string(client_status));
 }
 
@@ -268,6 +270,7 @@ void finish(Work& work) {
         keep_only_deployment(work);
     note_preemptions(work, eval);
     link_shared_victims(work);
+    link_stopping_copies(work.state, work.now, plan);
     eval.set_snapshot_index(work.state.index);
     if (!work.deployment_id.empty())
         eval.set_deployment_id(work.deployment_id);

@@ -7,6 +7,7 @@
 #include <functional>
 #include <span>
 
+#include "model/endings.h"
 #include "proto/model/forecast.pb.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/scheduler/place.h"
@@ -94,10 +95,10 @@ void schedule_system(Work& work);
 // Also adds what it preempts to the plan.
 model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::string name,
                             PlaceOption option, model::AllocationMetric metric);
-void add_stop(Work& work, const AllocRecord& record, std::string_view description,
+void add_stop(Work& work, const AllocRecord& record, model::StopReason reason,
               std::string_view client_status = "");
 // The same for one that the placer knows to be stopped.
-void plan_stop(Work& work, const AllocRecord& record, std::string_view description,
+void plan_stop(Work& work, const AllocRecord& record, model::StopReason reason,
                std::string_view client_status = "");
 // What is placed or updated from then on belongs to it.
 void add_deployment(Work& work, DeploymentPlan deployment);

@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // System and sysbatch jobs: one allocation of each group on every node that suits.
+#include "model/endings.h"
+#include "model/interruption.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server::detail {
 namespace {
@@ -21,7 +25,7 @@ struct Sorted {
 };
 
 PlaceWish replacement(const model::TaskGroup& group, const AllocPtr& record) {
-    return {record->alloc->name(), &group, record, StopWish{record, why::kUpdating, ""}, false};
+    return {record->alloc->name(), &group, record, StopWish{record, model::STOP_UPDATING, ""}, false};
 }
 
 // Unlike a constraint, an option that a plugin refuses is no request to leave the node. The update fails
@@ -36,15 +40,15 @@ void settle(Work& work, const Fallback& fallback, const model::TaskGroup& group,
     auto& desired = work.desired[group.name()];
     const auto& alloc = *record->alloc;
     const auto node = work.state.node(alloc.node_id());
-    auto stop = [&](std::string_view description, std::string_view client_status = "") {
-        add_stop(work, *record, description, client_status);
+    auto stop = [&](model::StopReason reason, std::string_view client_status = "") {
+        add_stop(work, *record, reason, client_status);
         desired.set_stop(desired.stop() + 1);
     };
     if (alloc.desired_transition().migrate())
-        return stop(node && node_ready(*node) ? why::kMigrating : why::kNodeTainted);
+        return stop(node && node_ready(*node) ? model::STOP_MIGRATING : model::STOP_NODE_TAINTED);
     if (is_cut_off(node.get()) || is_unknown(alloc)) {
         if (!survives_disconnect(*record, node.get(), work.now))
-            return stop(why::kLost, model::kAllocClientLost);
+            return stop(model::STOP_NODE_LOST, model::kAllocClientLost);
         if (!is_unknown(alloc)) {
             work.out.plan.add_disconnected(alloc.id());
             desired.set_disconnect(desired.disconnect() + 1);
@@ -57,14 +61,14 @@ void settle(Work& work, const Fallback& fallback, const model::TaskGroup& group,
     const bool changed = record->job->job_modify_index() != work.job->job_modify_index();
     // A withheld version neither stops nor changes allocations. The rollout has no room for this replacement.
     if (changed && fallback.applies(group)) return sorted.replace.push_back(replacement(group, record));
-    if (!in_pool(*work.job, *node) || !in_datacenters(*work.job, *node)) return stop(why::kNotNeeded);
+    if (!in_pool(*work.job, *node) || !in_datacenters(*work.job, *node)) return stop(model::STOP_NOT_NEEDED);
     if (!changed) {
         desired.set_ignore(desired.ignore() + 1);
         sorted.keep.emplace(alloc.id(), record);
         return;
     }
     if (!work.placer->suits(group, *node, *record) && !is_refused_update(work, group, *node))
-        return stop(why::kNotNeeded);
+        return stop(model::STOP_NOT_NEEDED);
     if (model::group_update(*record->job, *work.job, group.name()) == model::GroupUpdate::InPlace)
         sorted.in_place.push_back(record);
     else
@@ -113,7 +117,7 @@ Placing place_on(Work& work, VersionPlacers& placers, const PlaceWish& wish, con
     placers.record(wish, alloc.id());
     if (wish.canary) alloc.mutable_deployment_status()->set_canary(true);
     if (wish.previous) alloc.set_previous_allocation(wish.previous->alloc->id());
-    if (wish.stop) plan_stop(work, *wish.stop->alloc, wish.stop->description);
+    if (wish.stop) plan_stop(work, *wish.stop->alloc, wish.stop->reason);
     work.placer->placed(alloc);
     *work.out.plan.add_placements() = std::move(alloc);
     return Placing::Done;
@@ -130,7 +134,7 @@ void replace(Work& work, VersionPlacers& placers, const model::TaskGroup& group,
         }
         const auto result = place_on(work, placers, wish, wish.previous->alloc->node_id());
         if (result == Placing::Unfit) {  // another has the node's share of what is to be distinct
-            add_stop(work, *wish.previous, why::kNotNeeded);
+            add_stop(work, *wish.previous, model::STOP_NOT_NEEDED);
             desired.set_stop(desired.stop() + 1);
             continue;
         }
@@ -176,7 +180,7 @@ void replace_rejected(Work& work, VersionPlacers& placers, const Rollout& rollou
             !node_ready(*work.state.node(record->brief.node_id)))
             return false;
         wishes.push_back(fallback.downgrade(replacement(group, record)));
-        wishes.back().stop->description = why::kRejected;
+        wishes.back().stop->reason = model::STOP_DEPLOYMENT_FAILED;
         return true;
     };
     auto& desired = work.desired[group.name()];
@@ -196,6 +200,17 @@ std::vector<NodePtr> target_nodes(Work& work, VersionPlacers& placers, const Rol
     GroupFeasibility feasibility(*work.job, group, &work.state);
     std::erase_if(nodes, [&](const NodePtr& node) { return !feasibility.reason(*node).empty(); });
     return nodes;
+}
+
+// Returns true if a sysbatch group does not run again on the node. `previous` may be null.
+bool has_finished(const Work& work, const RunResults& results, const model::TaskGroup& group,
+                  const std::string& node_id, const AllocPtr& previous) {
+    const auto& outcome = results.at(group.name(), results.index_of_node(group.name(), node_id)).outcome();
+    if (outcome.empty())
+        return previous && !model::allows_requeue(group) && is_interrupted(work.state, *work.job, *previous);
+    // After a device failure, there is no other node to turn to.
+    return !is_requeued(outcome, group) ||
+           (previous && !previous->brief.server_terminal && model::ended_by_interruption(*previous->alloc));
 }
 
 // True when nothing is left to do for the group. Adds what is to be updated where it is.
@@ -227,13 +242,12 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
     const int64_t canaries = replace_in_steps(work, placers, rollout, group, sorted);
     int64_t placed = 0;
     bool unfit = false;
+    const RunResults results(work.state, *work.job, work.state.summaries.get(Jobs::key(*work.job)).get());
+    const bool run_ended = has_outcome(work);
     for (const auto& node : target_nodes(work, placers, rollout, fallback, group)) {
         if (served.contains(node->id()) || rollout.awaits_turn()) continue;
         const auto previous = ended[node->id()];
-        // A finished sysbatch task is not run again for the same version of the job.
-        if (sysbatch && previous && model::client_terminal(*previous->alloc) &&
-            previous->alloc->desired_status() != model::kAllocDesiredEvict &&
-            previous->job->job_modify_index() == work.job->job_modify_index()) {
+        if (sysbatch && (run_ended || has_finished(work, results, group, node->id(), previous))) {
             desired.set_ignore(desired.ignore() + 1);
             continue;
         }
@@ -276,7 +290,7 @@ void schedule_system(Work& work) {
         if (wanted(name)) continue;
         for (const auto& [id, record] : allocs)
             if (!model::terminal(*record->alloc)) {
-                add_stop(work, *record, why::kNotNeeded);
+                add_stop(work, *record, model::STOP_NOT_NEEDED);
                 work.desired[name].set_stop(work.desired[name].stop() + 1);
             }
     }

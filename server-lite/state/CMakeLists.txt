@@ -18,6 +18,7 @@ drover_server_module(
     removals.cpp
     request_mix.cpp
     restore.cpp
+    run_results.cpp
     runs.cpp
     scores.cpp
     state.cpp

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/alloc_record.h"
 
+#include "model/endings.h"
 #include "model/status.h"
 #include "model/wire_fields.h"
 
@@ -18,7 +19,7 @@ bool is_among(AllocFields fields, int number) {
 
 AllocBrief::AllocBrief(std::string_view bytes) {
     using model::Allocation;
-    std::string_view desired_status, successor;
+    std::string_view desired_status, description, successor;
     readable = each_wire_field(bytes, [&](const WireField& field) {
         const auto text = [&](int number, std::string_view& to) {
             if (field.number == number && field.is_text) to = field.text;
@@ -35,7 +36,10 @@ AllocBrief::AllocBrief(std::string_view bytes) {
         text(Allocation::kDeploymentIdFieldNumber, deployment_id);
         text(Allocation::kClientStatusFieldNumber, client_status);
         text(Allocation::kDesiredStatusFieldNumber, desired_status);
+        text(Allocation::kDesiredDescriptionFieldNumber, description);
         text(Allocation::kNextAllocationFieldNumber, successor);
+        integer(Allocation::kStopReasonFieldNumber, stop_reason);
+        integer(Allocation::kEndCauseFieldNumber, end_cause);
         integer(Allocation::kCreateIndexFieldNumber, create_index);
         integer(Allocation::kModifyIndexFieldNumber, modify_index);
         integer(Allocation::kAllocModifyIndexFieldNumber, alloc_modify_index);
@@ -50,6 +54,8 @@ AllocBrief::AllocBrief(std::string_view bytes) {
     });
     client_terminal = model::is_terminal_client_status(client_status);
     server_terminal = model::is_terminal_desired_status(desired_status);
+    if (server_terminal && stop_reason == model::STOP_NONE)
+        stop_reason = model::translate_stop_reason(desired_status, description);
     over = client_status == model::kAllocClientComplete || (client_terminal && !successor.empty());
 }
 

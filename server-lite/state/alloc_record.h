@@ -28,6 +28,8 @@ struct AllocBrief {
     // still need the allocation's task states.
     bool over = false;
     bool readable = false;  // the bytes are a well-formed sequence of protobuf fields
+    model::StopReason stop_reason = model::STOP_NONE;  // as model::stop_reason() returns it
+    model::EndCause end_cause = model::END_NONE;  // as stored; model::end_cause() also reads older records
 };
 
 // A set of allocation fields, as a bit mask of their field numbers.

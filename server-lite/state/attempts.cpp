@@ -1,25 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/attempts.h"
 
-#include "model/gang_lifecycle.h"
-#include "model/interruption.h"
+#include "model/endings.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/state/restore.h"
-#include "server-lite/state/stop_reasons.h"
 
 namespace drover::server {
 namespace {
 
-// Returns true if the task exited successfully by itself, or was stopped because the main tasks had ended.
-bool task_ran_to_end(const model::TaskState& task) {
-    bool succeeded = false;
-    for (const auto& event : task.events()) {
-        if (event.type() == "Leader Task Dead" || event.type() == "Main Tasks Dead") return true;
-        if (event.type() == "Killing") return false;
-        if (event.type() == "Terminated") succeeded = event.exit_code() == 0 && event.signal() == 0;
-    }
-    return succeeded;
+model::EndCause recorded_end_cause(const AllocRecord& record) {
+    const auto& brief = record.brief;
+    if (brief.end_cause != model::END_NONE) return brief.end_cause;
+    // The usual older record needs no parsing.
+    if (brief.client_status == model::kAllocClientComplete && !brief.server_terminal &&
+        record.alloc.bytes().find(model::kTimeLimitExceeded) == std::string::npos)
+        return model::END_SUCCEEDED;
+    return model::end_cause(record.alloc.without(kAllocMetrics | kAllocResources));
 }
 
 // Returns how the task's latest start ended, or null.
@@ -33,32 +29,37 @@ const model::TaskEvent* last_exit_event(const model::TaskState& task) {
 
 bool timed_out(const AllocRecord& record) {
     return record.brief.client_status == model::kAllocClientComplete &&
-           record.alloc.bytes().find(model::kTimeLimitExceeded) != std::string::npos &&
-           record.alloc->client_description() == model::kTimeLimitExceeded;
+           recorded_end_cause(record) == model::END_TIMED_OUT;
 }
 
-bool tasks_ran_to_end(const model::Allocation& alloc) {
-    const auto& tasks = alloc.task_states();
-    return !tasks.empty() && std::all_of(tasks.begin(), tasks.end(),
-                                         [](const auto& task) { return task_ran_to_end(task.second); });
-}
-
-std::string_view attempt_outcome(const model::Allocation& alloc) {
-    const bool finished = alloc.client_status() == model::kAllocClientComplete && tasks_ran_to_end(alloc);
-    if (alloc.client_description() == model::kTimeLimitExceeded ||
-        (alloc.desired_description() == model::kGangTimedOut && !finished))
-        return model::kRunTimedOut;
+std::string_view attempt_outcome(const AllocRecord& record) {
+    const auto cause = recorded_end_cause(record);
+    const auto reason = record.brief.stop_reason;
+    if (cause == model::END_SUCCEEDED) return model::kRunSucceeded;
+    if (cause == model::END_TIMED_OUT || reason == model::STOP_GANG_TIMED_OUT) return model::kRunTimedOut;
     // A preempted task may save its work and exit with any code before it is killed.
-    if (alloc.desired_status() == model::kAllocDesiredEvict) return model::kRunPreempted;
-    if (alloc.client_status() == model::kAllocClientFailed)
-        return model::ended_by_interruption(alloc) ? model::kRunInterrupted : model::kRunFailed;
-    if (!model::server_terminal(alloc))
-        return alloc.client_status() == model::kAllocClientLost ? model::kRunInterrupted
-                                                                : model::kRunSucceeded;
-    for (const auto reason : {why::kMigrating, why::kLost, why::kNodeTainted, why::kGangRequeued,
-                              why::kGangRestarted, kStoppedSinceSnapshot, kReplacedSinceSnapshot})
-        if (alloc.desired_description() == reason) return model::kRunInterrupted;
-    return finished ? model::kRunSucceeded : model::kRunCancelled;
+    if (record.brief.server_terminal && record.alloc->desired_status() == model::kAllocDesiredEvict)
+        return model::kRunPreempted;
+    if (cause == model::END_FAILED) return model::kRunFailed;
+    const bool interrupted = cause == model::END_INTERRUPTED || cause == model::END_DISCONNECTED ||
+                             reason == model::STOP_NONE || model::is_interruption(reason);
+    return interrupted ? model::kRunInterrupted : model::kRunCancelled;
+}
+
+bool is_duplicate(const AllocRecord& record) {
+    return record.brief.stop_reason == model::STOP_DUPLICATE ||
+           record.brief.stop_reason == model::STOP_INDEX_FINISHED;
+}
+
+bool is_irreplaceable(const AllocRecord& record) {
+    const auto* group = model::find_group(*record.job, record.alloc.task_group());
+    return group && group->disconnect().has_replace() && !group->disconnect().replace();
+}
+
+bool must_confirm_stop(const AllocRecord& record) {
+    return record.brief.server_terminal && !record.brief.client_terminal &&
+           record.brief.client_status != model::kAllocClientUnknown && is_irreplaceable(record) &&
+           !record.alloc->desired_transition().force_stop();
 }
 
 std::optional<int64_t> attempt_exit_code(const model::Allocation& alloc, const model::TaskGroup& group) {

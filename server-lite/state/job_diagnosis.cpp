@@ -3,13 +3,13 @@
 
 #include "base/strings.h"
 #include "model/check_text.h"
+#include "model/endings.h"
 #include "model/status.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/state/runs.h"
-#include "server-lite/state/stop_reasons.h"
 
 namespace drover::server {
 namespace {
@@ -154,7 +154,7 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
                (!record.brief.over ||
                 (record.brief.server_terminal && record.alloc->next_allocation().empty() &&
                  (record.alloc->desired_status() == model::kAllocDesiredEvict ||
-                  record.alloc->desired_description() == why::kLost)));
+                  record.brief.stop_reason == model::STOP_NODE_LOST)));
     });
     if (!found.description.empty()) return found;
     return {Diagnosis::Cause::Allocation,
@@ -182,7 +182,7 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
         found.description = fmt::format("Allocation {:.8} reached its time limit", alloc.id());
     else if (alloc.desired_status() == model::kAllocDesiredEvict)
         found.description = fmt::format("Allocation {:.8} was preempted", alloc.id());
-    else if (alloc.desired_description() == why::kLost)
+    else if (model::stop_reason(alloc) == model::STOP_NODE_LOST)
         found.description = fmt::format("Allocation {:.8} was lost, because node {:?} went down", alloc.id(),
                                         alloc.node_name());
     else if (!alloc.client_description().empty())

@@ -15,7 +15,6 @@ namespace {
 
 struct GroupCounts {
     int64_t running = 0, starting = 0, queued = 0, unknown = 0, failed = 0, complete = 0;
-    int64_t complete_earlier = 0;  // under an older job version
 };
 
 // Adds one allocation to `counts`. This runs for every allocation when jobs are listed, so it parses the
@@ -25,15 +24,8 @@ void count_alloc(const State& state, const model::Job& job, const AllocRecord& r
     if (status == model::kAllocClientRunning) ++counts.running;
     if (status == model::kAllocClientPending) ++counts.starting;
     if (status == model::kAllocClientUnknown) ++counts.unknown;
-    const bool batch = model::runs_to_completion(job.type());
-    // Ignore finished batch allocations of older job versions, because a new version runs the batch again.
-    if (batch && record.job->job_modify_index() != job.job_modify_index()) {
-        if (status == model::kAllocClientComplete) ++counts.complete_earlier;
-        return;
-    }
-    if (batch && status == model::kAllocClientComplete)
-        ++(timed_out(record) ? counts.failed : counts.complete);
     if (status != model::kAllocClientFailed || !record.alloc->next_allocation().empty()) return;
+    if (is_run(job) && !is_of_run(state, job, record)) return;
     if (job.type() != model::kJobTypeSystem || !is_gone(state, record.alloc->node_id())) ++counts.failed;
 }
 
@@ -56,11 +48,7 @@ int64_t add_group_counts(const model::Job& job, const model::TaskGroup& group, c
     const int64_t failed = std::min(counts.failed, shortfall - unknown);
     health.set_unknown(health.unknown() + unknown);
     health.set_failed(health.failed() + failed);
-    const int64_t missing = shortfall - unknown - failed;
-    // An array that was updated in place does not repeat its completed elements.
-    const int64_t kept = group.has_max_concurrent() ? std::min(missing, counts.complete_earlier) : 0;
-    health.set_complete(health.complete() + kept);
-    return missing - kept;
+    return shortfall - unknown - failed;
 }
 
 bool awaits_scheduling(const State& state, const model::Job& job) {
@@ -136,8 +124,11 @@ model::JobHealth own_health(const State& state, const model::Job& job) {
     if (summary)
         for (const auto& [name, group] : summary->summary()) groups[name].queued = group.queued();
     const bool held = has_held_work(summary.get());
+    const RunResults results(state, job, summary.get());
     for (const auto& group : job.task_groups()) {
-        const auto& counts = groups[group.name()];
+        auto& counts = groups[group.name()];
+        counts.complete = results.count(job, group, model::kRunSucceeded);
+        counts.failed += results.count(job, group, model::kRunTimedOut);
         facts.missing += add_group_counts(job, group, counts, health);
         if ((group.max_concurrent() > 0 || held) && counts.running + counts.starting > 0)
             facts.throttled += counts.queued;

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "model/template_restart.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/drains.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/template_restarts.h"
@@ -98,11 +99,24 @@ OptionalWait alloc_wait(const model::TaskGroup& group, const model::Allocation& 
     return {};
 }
 
+OptionalWait unconfirmed_stop(const State& state, const AllocRecord& record) {
+    const auto node = must_confirm_stop(record) ? state.node(record.brief.node_id) : nullptr;
+    if (!node || !is_cut_off(node.get())) return {};
+    return make_wait(
+        "task-waiting",
+        fmt::format("Allocation {0:.8} has replace = false, and may still run on unreachable node {1:?}. "
+                    "If it is gone, run: drover alloc stop -force {0:.8}",
+                    record.brief.id, node->name()),
+        record.brief.modify_time, record.alloc->id());
+}
+
 OptionalWait longest_task_wait(const State& state, const model::Job& job, int64_t now) {
     OptionalWait longest;
+    OptionalWait cause;
     int64_t count = 0;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         const auto& brief = record->brief;
+        keep_longest(cause, unconfirmed_stop(state, *record));
         if (brief.terminal() || brief.client_status == model::kAllocClientUnknown || !record->job ||
             now - brief.create_time < kWaitReportedAfterNs)
             return;
@@ -117,7 +131,7 @@ OptionalWait longest_task_wait(const State& state, const model::Job& job, int64_
     });
     if (longest && count > 1)
         *longest->mutable_description() += fmt::format(" ({} allocations are waiting)", count);
-    return longest;
+    return cause ? cause : longest;
 }
 
 bool reports_held_restart(const AllocPtr& record) {

@@ -2,6 +2,7 @@
 #include "server-lite/state/restore.h"
 
 #include "base/strings.h"
+#include "model/endings.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "proto/raft/snapshot.pb.h"
@@ -9,11 +10,6 @@
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {
-
-bool ended_since_snapshot(const model::Allocation& alloc) {
-    return alloc.desired_description() == kStoppedSinceSnapshot ||
-           alloc.desired_description() == kReplacedSinceSnapshot;
-}
 
 bool can_reconcile(const State& state) {
     return state::feature_level(state) >= kRestoreProtocolLevel && !state.on_hold();
@@ -77,7 +73,7 @@ std::vector<KeptOnNode> offered_disks(const State& state, const model::Job& job,
                                       const AllocRecord* previous) {
     if (!state.last_restore) return {};
     // An allocation is lost if its node was still missing when the wait ended.
-    if (previous && !ended_since_snapshot(*previous->alloc) &&
+    if (previous && !model::ended_since_snapshot(previous->brief.stop_reason) &&
         previous->brief.client_status != model::kAllocClientLost)
         return {};
     auto disks = kept_allocs(state, job, name);

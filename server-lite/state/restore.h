@@ -10,12 +10,6 @@ inline constexpr std::string_view kTriggerRestore = "snapshot-restore";
 // The shortage that an evaluation reports for placements that wait for missing nodes.
 inline constexpr std::string_view kRestoreShortage = "snapshot restore";
 
-// Desired descriptions of allocations that the snapshot wants, but that have ended since. With the second, a
-// later allocation may have taken their place.
-inline constexpr std::string_view kStoppedSinceSnapshot = "alloc was stopped after the restored snapshot";
-inline constexpr std::string_view kReplacedSinceSnapshot = "alloc was replaced after the restored snapshot";
-bool ended_since_snapshot(const model::Allocation& alloc);
-
 // Returns the lowest index for a state that is restored at the Unix time `now`. The clock advances it faster
 // than any cluster writes, so it exceeds the indexes that clients have from lost servers. It is exact as a
 // JSON number.

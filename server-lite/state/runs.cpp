@@ -3,6 +3,7 @@
 
 #include "base/strings.h"
 #include "model/dependencies.h"
+#include "model/endings.h"
 #include "model/gang_lifecycle.h"
 #include "model/gangs.h"
 #include "model/interruption.h"
@@ -13,7 +14,6 @@
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/request_mix.h"
-#include "server-lite/state/stop_reasons.h"
 
 namespace drover::server {
 namespace {
@@ -22,6 +22,7 @@ namespace {
 struct RunSlot {
     AllocPtr latest;
     int64_t attempts = 0;
+    bool active = false;  // one of its allocations has not ended
     std::string_view status;
     std::optional<int64_t> exit_code;
     std::string node_name;
@@ -50,6 +51,7 @@ class RunBuilder {
           job_(job),
           summary_(summary ? *summary : model::JobSummary::default_instance()),
           options_(options),
+          results_(summary_.progress()),
           ended_(options.purged || has_ended(state, job)),
           stopped_(options.purged || job.stop()) {}
 
@@ -72,25 +74,25 @@ class RunBuilder {
     void find_attempts() {
         const bool per_node = model::runs_on_every_node(job_.type());
         for (const auto& group : job_.task_groups())
-            slots_[group.name()].resize(per_node ? 0 : static_cast<size_t>(group.count()));
+            slots_[group.name()].resize(static_cast<size_t>(results_.size(job_, group)));
         std::map<std::pair<std::string_view, std::string_view>, int64_t> by_node;
         state_.allocs.each_in(Allocs::ByJob, Jobs::key(job_), [&](const AllocPtr& record) {
             const auto& brief = record->brief;
             const auto group = slots_.find(record->alloc.task_group());
             if (group == slots_.end() || record->job->create_index() != job_.create_index()) return;
             auto& slots = group->second;
-            const bool current = is_of_run(job_, *record) || !brief.client_terminal;
+            const bool current = is_of_run(job_, &summary_, *record) || !brief.client_terminal;
             if (per_node && !current) return;
-            const int64_t index =
-                per_node ? by_node.try_emplace({group->first, brief.node_id}, std::ssize(slots)).first->second
-                         : model::alloc_index(brief.name);
-            if (per_node && index == std::ssize(slots)) slots.emplace_back();
+            int64_t index = results_.index_of(*record);
+            if (per_node && !summary_.has_progress()) {
+                index = by_node.try_emplace({group->first, brief.node_id}, std::ssize(slots)).first->second;
+                if (index == std::ssize(slots)) slots.emplace_back();
+            }
             if (index < 0 || index >= std::ssize(slots)) return;
             auto& slot = slots[static_cast<size_t>(index)];
             ++slot.attempts;
-            const bool duplicate =
-                brief.server_terminal && record->alloc->desired_description() == why::kReconnected;
-            if (current && !duplicate &&
+            slot.active = slot.active || !brief.client_terminal;
+            if (current && !is_duplicate(*record) &&
                 (!slot.latest || slot.latest->brief.create_index < brief.create_index))
                 slot.latest = record;
         });
@@ -105,6 +107,7 @@ class RunBuilder {
 
     // Returns the status of an index that neither runs nor has finished.
     std::string_view idle_status(const model::TaskGroup& group, int64_t index) const {
+        if (summary_.has_progress() && is_listed(group, index, true)) return model::kRunCancelled;
         if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable)
             return model::kRunSkipped;
         if (stopped_ || is_listed(group, index, true)) return model::kRunCancelled;
@@ -114,37 +117,48 @@ class RunBuilder {
     }
 
     void judge(const model::TaskGroup& group, int64_t index, RunSlot& slot) const {
+        const auto& result = results_.at(group.name(), index);
+        const bool stored = summary_.has_progress(), over = slot.latest && slot.latest->brief.client_terminal;
+        std::string_view outcome = result.outcome();
+        if (outcome.empty() && over && (!stored || ended_)) outcome = attempt_outcome(*slot.latest);
+        if (stored) slot.attempts = result.attempts();
+        if (slot.latest) describe_attempt(group, outcome, slot);
+        if (result.has_exit_code() || outcome == model::kRunSucceeded) slot.exit_code = result.exit_code();
         slot.status = idle_status(group, index);
-        if (!slot.latest) return;
+        if (outcome.empty()) {
+            if (!options_.purged && (stored ? slot.active : slot.latest && !over))
+                slot.status = model::kRunRunning;
+        } else if (!awaited_another_attempt(slot, group, outcome)) {
+            slot.status = outcome;
+        }
+    }
+
+    void describe_attempt(const model::TaskGroup& group, std::string_view outcome, RunSlot& slot) const {
         const auto& brief = slot.latest->brief;
         if (brief.client_terminal) slot.finish_time = brief.modify_time;
-        if (!options_.details && brief.client_status == model::kAllocClientComplete &&
-            !brief.server_terminal && !timed_out(*slot.latest)) {  // the usual case needs no parsing
-            slot.status = model::kRunSucceeded;
-            slot.exit_code = 0;
-            return;
-        }
+        if (!options_.details && outcome == model::kRunSucceeded && !brief.server_terminal)
+            return;  // the usual case needs no parsing
         const auto alloc = slot.latest->alloc.without(kAllocMetrics | kAllocResources);
         slot.node_name = alloc.node_name();
-        if (!brief.client_terminal) {
-            if (!options_.purged) slot.status = model::kRunRunning;
-            return;
-        }
-        const auto outcome = attempt_outcome(alloc);
-        slot.exit_code = outcome == model::kRunSucceeded ? 0 : attempt_exit_code(alloc, group);
+        if (!brief.client_terminal) return;
+        slot.exit_code = attempt_exit_code(alloc, group);
         slot.finish_time = task_finish_time(alloc);
-        if (!awaited_another_attempt(alloc, group, outcome, slot.status == model::kRunCancelled))
-            slot.status = outcome;
     }
 
     // Returns true if the index will run again, or would have if it had not been cancelled.
-    bool awaited_another_attempt(const model::Allocation& alloc, const model::TaskGroup& group,
-                                 std::string_view outcome, bool cancelled) const {
-        if (outcome == model::kRunPreempted || outcome == model::kRunInterrupted)
-            return model::allows_requeue(group) && (cancelled || !ended_);
-        if (outcome != model::kRunFailed) return false;
-        if (cancelled) return !alloc.followup_eval_id().empty();
-        return !ended_ && options_.is_rescheduled && options_.is_rescheduled(alloc, group);
+    bool awaited_another_attempt(const RunSlot& slot, const model::TaskGroup& group,
+                                 std::string_view outcome) const {
+        const bool cancelled = slot.status == model::kRunCancelled, requeued = is_requeued(outcome, group);
+        if (!requeued && (outcome != model::kRunFailed || !slot.latest)) return false;
+        if (cancelled) return requeued || !slot.latest->alloc->followup_eval_id().empty();
+        if (ended_) return false;
+        if (!options_.is_rescheduled || !slot.latest ||
+            slot.latest->brief.client_status != model::kAllocClientFailed)
+            return requeued;
+        return (model::allows_requeue(group) && model::lacks_successor(*slot.latest->alloc) &&
+                (requeued || !model::runs_on_every_node(job_.type()))) ||
+               (!model::runs_on_every_node(job_.type()) &&
+                options_.is_rescheduled(*slot.latest->alloc, group));
     }
 
     // Stopping a job also modifies the allocations that finished long before.
@@ -320,6 +334,7 @@ class RunBuilder {
     const model::Job& job_;
     const model::JobSummary& summary_;
     const RunOptions& options_;
+    const RunResults results_;  // empty below their feature level, where the latest attempts decide
     const bool ended_, stopped_;
     std::map<std::string_view, RunSlots> slots_;  // by group
     double run_time_ = 0;
@@ -339,11 +354,6 @@ bool has_ended(const State& state, const model::Job& job) {
         state.allocs.each_in(Allocs::ByJob, Jobs::key(job),
                              [&](const AllocPtr& record) { return ended = record->brief.client_terminal; });
     return ended;
-}
-
-bool is_of_run(const model::Job& job, const AllocRecord& record) {
-    return record.job->create_index() == job.create_index() &&
-           record.job->version() + (job.stop() ? 1 : 0) == job.version();
 }
 
 bool keeps_progress(const model::Job& before, const model::Job& after, std::string_view group) {

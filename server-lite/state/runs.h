@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs: the progress and the outcome of batch and sysbatch jobs. They are computed from the allocations. When
+// Runs: the progress and the outcome of batch and sysbatch jobs. They are built from run_results.h. When
 // a run ends, fsm/apply_runs.cpp stores its outcome in the job's summary, and a record in the table Runs.
 // Pure.
 #pragma once
 #include <functional>
 
+#include "server-lite/state/run_results.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
@@ -15,9 +16,6 @@ inline constexpr uint32_t kRunsLevel = 3;  // the feature level from which outco
 bool is_run(const model::Job& job);
 // Returns true if the job is dead and none of its tasks is still stopping.
 bool has_ended(const State& state, const model::Job& job);
-// Returns true if the allocation belongs to the job's current run. That of a stopped job is the one that was
-// stopped.
-bool is_of_run(const model::Job& job, const AllocRecord& record);
 // Returns true if the finished indexes of an array stay finished when `before` is updated to `after`.
 bool keeps_progress(const model::Job& before, const model::Job& after, std::string_view group);
 // Returns true if the summary has a hold, and something waits. `summary` may be null.

@@ -2,37 +2,13 @@
 #include "server-lite/state/state.h"
 
 #include "model/gangs.h"
+#include "model/held_ports.h"
 #include "model/status.h"
 #include "server-lite/state/runs.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
 namespace {
-
-// A port whose group says that others may have it too (ignore_collision).
-bool is_shared(const model::AllocatedResources& resources, std::string_view label) {
-    for (const auto& network : resources.shared().networks())
-        for (const auto& port : network.reserved_ports())
-            if (port.label() == label && port.ignore_collision()) return true;
-    return false;
-}
-
-// fn(ip, port) for each port an allocation holds for itself: those of the group network, and of old-style
-// task networks.
-template <class Fn>
-void each_port(const model::AllocatedResources& resources, Fn&& fn) {
-    for (const auto& port : resources.shared().ports())
-        if (!is_shared(resources, port.label())) fn(port.host_ip(), port.value());
-    auto network = [&](const model::NetworkResource& n) {
-        for (const auto& port : n.reserved_ports())
-            if (!port.ignore_collision()) fn(n.ip(), port.value());
-        for (const auto& port : n.dynamic_ports()) fn(n.ip(), port.value());
-    };
-    if (resources.shared().ports().empty())
-        for (const auto& n : resources.shared().networks()) network(n);
-    for (const auto& [name, task] : resources.tasks())
-        for (const auto& n : task.networks()) network(n);
-}
 
 template <class Fn>
 void each_core(const model::AllocatedResources& resources, Fn&& fn) {
@@ -133,8 +109,8 @@ bool is_placement(const AllocRecord* before, const AllocRecord* after) {
 
 void add_usage(NodeUsage& usage, const model::Allocation& alloc) {
     usage.used.add(model::comparable(alloc.allocated_resources()));
-    each_port(alloc.allocated_resources(),
-              [&](const std::string& ip, int64_t port) { usage.ports.emplace(ip, port); });
+    model::each_held_port(alloc.allocated_resources(),
+                          [&](const std::string& ip, int64_t port) { usage.ports.emplace(ip, port); });
     count_hardware(usage, alloc, 1);
     each_core(alloc.allocated_resources(), [&](uint32_t core) { usage.cores.insert(core); });
     for (const auto& [name, volume] : alloc.volumes()) {
@@ -150,8 +126,9 @@ void subtract_usage(NodeUsage& usage, const model::Allocation& alloc) {
     auto drop = [](auto& set, const auto& value) {
         if (auto found = set.find(value); found != set.end()) set.erase(found);
     };
-    each_port(alloc.allocated_resources(),
-              [&](const std::string& ip, int64_t port) { drop(usage.ports, std::pair(ip, port)); });
+    model::each_held_port(alloc.allocated_resources(), [&](const std::string& ip, int64_t port) {
+        drop(usage.ports, std::pair(ip, port));
+    });
     count_hardware(usage, alloc, -1);
     each_core(alloc.allocated_resources(), [&](uint32_t core) { drop(usage.cores, core); });
     for (const auto& [name, volume] : alloc.volumes()) {

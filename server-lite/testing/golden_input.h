@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/devices.h"
+#include "model/endings.h"
 #include "model/gang_lifecycle.h"
 #include "model/volumes.h"
 #include "proto/model/host_volume.pb.h"

@@ -110,6 +110,7 @@ drover_python_test(NAME operator_tools LABEL e2e SCRIPT operator_tools_test.py T
 drover_python_test(NAME job_lifecycle SLOW LABEL e2e SCRIPT job_lifecycle_test.py TIMEOUT 600)
 drover_python_test(NAME tasks_data SLOW LABEL e2e SCRIPT data_test.py TIMEOUT 600)
 drover_python_test(NAME job_dependencies LABEL e2e SCRIPT job_dependencies_test.py TIMEOUT 600)
+drover_python_test(NAME runs_once LABEL e2e SCRIPT runs_once_test.py TIMEOUT 600)
 drover_python_test(NAME trace_replay LABEL e2e SCRIPT trace_replay_test.py TIMEOUT 600)
 drover_python_test(NAME limit_raise LABEL e2e SCRIPT limit_raise_test.py TIMEOUT 600)
 drover_python_test(NAME oneshot_plugins LABEL e2e SCRIPT oneshot_plugins_test.py TIMEOUT 600)

@@ -6,6 +6,7 @@
 // collection once no replacement needs it.
 #include <thread>
 
+#include "agent/alloc/alloc_spec.h"
 #include "agent/alloc/hooks/disk_transfer.h"
 #include "agent/alloc/hooks/factories.h"
 #include "agent/alloc/hooks/handover_watch.h"
@@ -78,10 +79,8 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     }
 
     void await_predecessors(const model::Allocation& alloc) {
-        for (const auto& predecessor : alloc.handover().predecessors()) {
-            if (!predecessor.stopping()) continue;
+        if (const auto id = awaited_allocation(alloc); !id.empty()) {
             control_.set_handover_wait(HandoverWait::Predecessor);
-            const auto& id = predecessor.alloc_id();
             if (std::exchange(awaited_, id) != id)
                 emit_event(
                     fmt::format("Waiting for allocation {}, which this one replaces, to end", short_id(id)));
@@ -164,7 +163,8 @@ bool has_sticky_disk(const model::Allocation& alloc) {
 std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control, const HandoverDeps& deps) {
     const auto& alloc = *control.alloc();
     if (!model::find_group(alloc.job(), alloc.task_group())) return nullptr;
-    if (!has_sticky_disk(alloc) && alloc.previous_allocation().empty()) return nullptr;
+    if (!has_sticky_disk(alloc) && alloc.previous_allocation().empty() && alloc.awaited_allocations().empty())
+        return nullptr;
     return std::make_shared<HandoverHook>(control, deps);
 }
 

@@ -52,7 +52,8 @@ struct Record {
     uint32_t adopted;      // times a new shim took over
     int32_t shim_pid;
     uint32_t number;  // of the task's records, from 1
-    uint32_t reserved[4];
+    uint32_t shim_terminated;  // 1: the shim got SIGTERM shortly before the exit, as in a shutdown
+    uint32_t reserved[3];
     char message[kMessageBytesMax];  // NUL-terminated; of StartFailed and Lost
     uint64_t checksum;
 };

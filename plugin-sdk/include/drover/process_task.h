@@ -84,6 +84,7 @@ struct ProcessStatus {
     bool oom_killed = false;
     uint32_t adopted = 0;  // how many times its shim had to be replaced
     std::string message;   // StartFailed, Lost: why
+    bool shim_terminated = false;  // the shim got SIGTERM shortly before the exit, as in a shutdown
 
     bool ended() const { return phase != ProcessPhase::Starting && phase != ProcessPhase::Running; }
 };

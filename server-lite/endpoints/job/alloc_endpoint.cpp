@@ -104,7 +104,7 @@ void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& curre
             for (const auto& id : r.alloc_ids()) keys.push_back(watch::row<Allocs>(id));
             return keys;
         },
-        [&resolver](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&resolver, &replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto caller, resolver.resolve(s, r.query().auth_token()));
             const auto askers = s.nodes.in(Nodes::BySecret, r.query().auth_token());
             const std::string asker = askers.empty() ? "" : askers[0]->id();
@@ -119,7 +119,7 @@ void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& curre
                     // A node waits on the index of a predecessor or successor without reading it.
                     index = std::max(index, record->brief.modify_index);
                     if (record->brief.node_id != asker && !caller->rights.management()) continue;
-                    const auto alloc = client_alloc(s, *record, asker);
+                    const auto alloc = client_alloc(s, *record, asker, replica.runtime.unix_now());
                     out.add_allocs()->ParseFromString(alloc);
                     bytes += alloc.size();
                 }

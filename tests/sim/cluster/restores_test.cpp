@@ -342,7 +342,7 @@ TEST_F(RestoreRules, NodeThatReturnsAfterTheWaitOffersItsDisk) {
     const auto kept = current()->node(a_.id())->restore().kept(0).id();
     for (const auto& record : current()->node_allocs(a_.id())) {
         if (record->brief.terminal()) continue;
-        EXPECT_EQ(handover_of(*current(), *record).predecessors(0).alloc_id(), kept);
+        EXPECT_EQ(handover_of(*current(), *record, 0).predecessors(0).alloc_id(), kept);
     }
 }
 

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// Stores an index's result in the log entry that decides it.
+#include "model/status.h"
+#include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/runs.h"
+
+namespace drover::server {
+
+void StateWriter::put_results(const JobId& id, const RunResults& results) {
+    if (!stores_results(s_)) return;
+    *edit_summary(id).mutable_progress() = results.progress();
+    stale_.insert(id);
+}
+
+void StateWriter::put_outcome(const JobId& id, const std::string& outcome) {
+    auto& edited = edit_summary(id);
+    edited.set_outcome(outcome);
+    for (auto& [name, group] : *edited.mutable_summary()) group.clear_queued();
+}
+
+void StateWriter::record_results() {
+    for (const auto& [id, changes] : std::exchange(attempts_, {}))
+        if (const auto job = s_.job(id.first, id.second); job && is_run(*job) && summary(id))
+            record_results(*job, changes);
+}
+
+void StateWriter::record_results(const model::Job& job, const AttemptChanges& changes) {
+    const JobId id = {job.namespace_(), job.id()};
+    const auto* known = summary(id);
+    RunResults results(s_, job, known);
+    if (!known->has_progress()) return put_results(id, results);
+    const auto counts = [&](const AllocPtr& record) { return record && is_of_run(job, known, *record); };
+    const auto key_of = [&](const AllocRecord& record) {
+        return std::pair(std::string(record.alloc.task_group()), results.index_of(record));
+    };
+    for (const auto& record : changes.placed)
+        if (counts(record)) results.add_attempt(*record);
+    if (!known->outcome().empty() && changes.placed.empty()) return;  // outcomes are final
+
+    std::map<std::pair<std::string, int64_t>, std::vector<AllocPtr>> attempts;  // of the indexes to decide
+    bool has_several = false;
+    for (const auto& changed : changes.changed) {
+        const auto record = s_.alloc(changed->brief.id);
+        if (!counts(record)) continue;
+        const auto number = results.at(record->alloc.task_group(), results.index_of(*record)).attempts();
+        if (number == 0) results.add_attempt(*record);  // taken over from an earlier run
+        if (!record->brief.client_terminal) continue;
+        attempts[key_of(*record)] = {record};
+        has_several = has_several || number > 1;
+    }
+    if (has_several)
+        s_.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+            const auto found = attempts.find(key_of(*record));
+            if (found != attempts.end() && record != found->second[0] && counts(record))
+                found->second.push_back(record);
+        });
+    for (const auto& [index, all] : attempts) {
+        results.decide(job, all);
+        if (!is_complete(results.at(index.first, index.second).outcome())) continue;
+        // A waiting replacement learns of its stop together with the end that it waits for.
+        for (const auto& record : all)
+            if (!record->brief.terminal() && record->brief.client_status == model::kAllocClientPending)
+                change_alloc(*this, record, [&](model::Allocation& alloc) {
+                    mark_stopped(*this, alloc, model::STOP_INDEX_FINISHED);
+                });
+    }
+    put_results(id, results);
+}
+
+// Summaries keep their ModifyIndex, because nothing has happened to their jobs.
+void migrate_runs(StateWriter& w) {
+    const auto& state = w.state();
+    if (!stores_results(state)) return;
+    state.jobs.each([&](std::string_view key, const JobPtr& job) {
+        const auto summary = state.summaries.get(key);
+        if (!is_run(*job) || !summary || summary->has_progress()) return;
+        const auto migrated = std::make_shared<model::JobSummary>(*summary);
+        *migrated->mutable_progress() = RunResults(state, *job, summary.get()).progress();
+        if (!summary->outcome().empty() || !has_ended(state, *job)) return w.put<Summaries>(migrated);
+        auto run = run_of(state, *job, migrated.get());
+        migrated->set_outcome(run.status());
+        w.put<Summaries>(migrated);
+        w.put_run_record(std::move(run));
+    });
+}
+
+}  // namespace drover::server
