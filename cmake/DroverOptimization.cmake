@@ -10,7 +10,8 @@ set(DROVER_HOT_LIBRARIES
   drover_api drover_base drover_model drover_ports drover_proto_core drover_proto_peer drover_proto_raft drover_replay
   drover_server_broker drover_server_fsm drover_server_leader drover_server_log drover_server_rpc drover_server_runtime
   drover_server_scheduler drover_server_state drover_simulation)
-set(DROVER_HOT_TARGETS ${DROVER_HOT_LIBRARIES} cluster_clients drover-bench-scheduler plugin_numbers server_bench trace_bench)
+set(DROVER_HOT_TARGETS ${DROVER_HOT_LIBRARIES} cluster_clients cluster_sim_generated_test
+  drover-bench-scheduler plugin_numbers server_bench trace_bench)
 
 # Sets the optimization level of a target.
 function(drover_apply_profile target profile)
@@ -25,7 +26,7 @@ endfunction()
 
 function(drover_profile_of target out)
   get_property(tests GLOBAL PROPERTY DROVER_TESTS)
-  if(target IN_LIST tests)
+  if(target IN_LIST tests AND NOT target IN_LIST DROVER_HOT_TARGETS)
     set(${out} test PARENT_SCOPE)
   elseif(target IN_LIST DROVER_HOT_TARGETS AND CMAKE_BUILD_TYPE STREQUAL "Release")
     set(${out} hot PARENT_SCOPE)

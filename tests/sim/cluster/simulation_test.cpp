@@ -125,11 +125,16 @@ class FaultSimulation {
         }
     }
 
-    // Gives the cluster time to recover from the faults. Also submits new job versions, because a failed
-    // deployment waits for an operator by design.
+    // Gives the cluster time to recover from the faults. Only a failed deployment waits for an operator.
     void recover() {
         pass(2 * kHour);
-        for (auto& job : jobs_) change(job);
+        const auto state = servers_->state();
+        ASSERT_TRUE(state);
+        for (auto& job : jobs_) {
+            job = *state->job("default", job.id());
+            const auto deployment = state->latest_deployment("default", job.id());
+            if (deployment && deployment->status() == model::kDeploymentFailed) change(job);
+        }
         pass(kHour);
     }
 

@@ -1,0 +1,314 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/generated/client.h"
+
+#include "agent/alloc/diff.h"
+#include "base/strings.h"
+#include "proto/cluster/cluster.pb.h"
+#include "proto/cluster/restore.pb.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+int64_t task_setting(const Attempt& attempt, const Process& process, const std::string& name,
+                     int64_t otherwise = 0) {
+    const auto& env = model::find_task(attempt.group(), process.task)->env();
+    return env.contains(name) ? parse_int(env.at(name)).value_or(otherwise) : otherwise;
+}
+
+}  // namespace
+
+// ---- the driver
+
+void Client::start_process(Attempt& attempt, const std::string& task, const std::string& task_id) {
+    auto& process = ledger.start(attempt, task, task_id);
+    const int64_t index =
+        model::runs_on_every_node(attempt.alloc->job().type()) ? node_.name().back() - '0' : attempt.index;
+    if (task_setting(attempt, process, "BROKEN") != 0) return exit_process(attempt, process, 2 * kSecond, 1);
+    if (const int64_t seconds = task_setting(attempt, process, "RUNS"))
+        exit_process(attempt, process,
+                     (seconds + index * task_setting(attempt, process, "STAGGER")) * kSecond,
+                     task_setting(attempt, process, "FAILS", -1) == index ? 1 : 0);
+}
+
+void Client::signal_process(Attempt& attempt, Process& process, int64_t kill_timeout) {
+    if (!process.running) return;
+    ledger.signal(attempt, process);
+    exit_process(attempt, process, kill_timeout, 137);
+    exit_process(attempt, process, task_setting(attempt, process, "STOPS_IN") * kSecond,
+                 task_setting(attempt, process, "EXITS_CLEANLY") != 0 ? 0 : 130);
+}
+
+void Client::warn_process(Attempt& attempt, Process& process) {
+    if (!process.running) return;
+    ledger.note(fmt::format("  {} warns {}", describe(attempt), process.task));
+    process.told_to_stop |= attempt.alloc->desired_status() == model::kAllocDesiredEvict;
+    if (process.task == "main" && task_setting(attempt, process, "EXITS_CLEANLY") != 0)
+        exit_process(attempt, process, 3 * kSecond, 0);
+}
+
+void Client::exit_process(Attempt& attempt, Process& process, int64_t delay, int code) {
+    world.after(delay, [this, &attempt, &process, code] {
+        if (!process.running) return;
+        process.told_to_stop |= shutting_down_ && process.task != "poststop";
+        ledger.exit(attempt, process, code);
+        if (runners.contains(attempt.id)) runners.at(attempt.id)->deliver_exits();
+    });
+}
+
+// ---- faults
+
+void Client::mark_fault() {
+    for (const auto& [id, runner] : runners) runner->attempt.node_failed = true;
+}
+
+bool Client::boot() {
+    if (shutting_down_) return !std::exchange(reboots_, true);
+    if (std::exchange(agent_runs_, true)) return false;
+    for (const auto& [id, stored] : store) {
+        memory_.fetched[id] = stored.alloc->alloc_modify_index();
+        if (stored.record.terminal_at_ns() == 0) memory_.gate.add_started(*stored.alloc);
+        (runners[id] = std::make_shared<Runner>(*this, stored.alloc))->begin(&stored);
+    }
+    memory_.response_due = world.mono_now() + 10 * kSecond;
+    watch_silence();
+    register_node();
+    return true;
+}
+
+bool Client::kill_agent() {
+    mark_fault();
+    for (const auto& [id, runner] : runners) runner->attempt.agent_down |= runner->attempt.runs();
+    runners.clear();
+    memory_ = {};
+    ++agents_;
+    shutting_down_ = reboots_ = false;
+    return std::exchange(agent_runs_, false);
+}
+
+bool Client::power_off() {
+    for (auto& [id, attempt] : ledger.attempts)
+        for (auto& process : attempt.processes)
+            if (attempt.node == node_.name() && process.running) ledger.exit(attempt, process, std::nullopt);
+    ++boots_;
+    return kill_agent();
+}
+
+bool Client::shut_down() {
+    if (!agent_runs_ || std::exchange(shutting_down_, true)) return false;
+    mark_fault();
+    advance_shutdown(0);
+    return true;
+}
+
+void Client::advance_shutdown(int seconds) {
+    using agent::alloc_event::NodeShutdown;
+    bool stopped = seconds > 0;
+    for (const auto& [id, runner] : runners) {
+        if (seconds % 60 == 0 && seconds <= 120)
+            runner->input(NodeShutdown{static_cast<NodeShutdown::Urgency>(seconds / 60)});
+        stopped = stopped && runner->machine().stopped_for_shutdown(runner->views());
+    }
+    if (!stopped && seconds < 200) return after(kSecond, [this, seconds] { advance_shutdown(seconds + 1); });
+    ledger.check("a shutdown ends in time", stopped, node_.name());
+    const bool reboots = reboots_;
+    power_off();
+    if (reboots) boot();
+}
+
+bool Client::set_partitioned(bool partitioned) {
+    if (partitioned) mark_fault();
+    return std::exchange(partitioned_, partitioned) != partitioned;
+}
+
+// ---- the connection to the servers
+
+void Client::after(int64_t delay, const std::function<void()>& work) {
+    world.after(delay, [this, agent = agents_, work] {
+        if (agent == agents_) work();
+    });
+}
+
+template <class Response, class Request>
+void Client::call(std::string_view method, Request request, const std::function<void(const Response&)>& then,
+                  const std::function<void()>& failed) {
+    if (partitioned_) return after(2 * kSecond, failed);
+    ports::call<Response>(
+        servers_, method, std::move(request),
+        [this, agent = agents_, then, failed](Result<Response> response) {
+            if (agent != agents_) return;
+            if (!response || partitioned_) return after(2 * kSecond, failed);
+            after(5 * kMillisecond,
+                  [then, received = std::make_shared<Response>(std::move(*response))] { then(*received); });
+        });
+}
+
+void Client::register_node() {
+    cluster::NodeRegisterRequest request;
+    *request.mutable_node() = node_;
+    request.mutable_node()->set_status(std::string(model::kNodeStatusInit));
+    call<cluster::NodeHeartbeatResponse>(
+        "Node.Register", request, [this](const auto&) { heartbeat(); }, [this] { register_node(); });
+}
+
+void Client::heartbeat() {
+    cluster::NodeUpdateStatusRequest request;
+    request.set_node_id(node_.id());
+    request.set_secret_id(node_.secret_id());
+    request.set_status(std::string(model::kNodeStatusReady));
+    const auto answered = [this](const cluster::NodeHeartbeatResponse& response) {
+        memory_.response_due = world.mono_now() + response.heartbeat_ttl_ns();
+        after(response.heartbeat_ttl_ns(), [this] { heartbeat(); });
+        if (!std::exchange(memory_.polling, true)) poll(0);
+    };
+    call<cluster::NodeHeartbeatResponse>("Node.UpdateStatus", request, answered, [this] {
+        const auto state = servers_.state();
+        state && !state->node(node_.id()) ? register_node() : heartbeat();
+    });
+}
+
+void Client::watch_silence() {
+    if (const int64_t silent = world.mono_now() - memory_.response_due; silent > kSecond) {
+        mark_fault();
+        for (const auto& [id, runner] : runners) runner->input(agent::alloc_event::ServersSilent{silent});
+    }
+    after(kSecond, [this] { watch_silence(); });
+}
+
+void Client::poll(uint64_t index) {
+    cluster::NodeClientAllocsRequest request;
+    request.set_node_id(node_.id());
+    request.set_secret_id(node_.secret_id());
+    request.mutable_query()->set_min_index(index);
+    const auto again = [this] { poll(0); };
+    const auto listed = [this, index, again](const cluster::NodeClientAllocsResponse& response) {
+        if (response.unreported_restore() != 0) return send_inventory(response.unreported_restore());
+        if (response.meta().index() < index) return after(kSecond, again);
+        const AllocList list(response.allocs().begin(), response.allocs().end());
+        const auto ids = agent::diff_allocs(list, memory_.fetched, {}).fetch;
+        const auto fetched = [this, ids, list, again,
+                              next = response.meta().index()](std::vector<model::Allocation> allocs) {
+            if (allocs.size() < ids.size()) return after(kSecond, again);
+            apply(list, std::move(allocs));
+            poll(next);
+        };
+        ids.empty() ? fetched({}) : fetch(ids, fetched, again);
+    };
+    call<cluster::NodeClientAllocsResponse>("Node.GetClientAllocs", request, listed, again);
+}
+
+void Client::fetch(const std::vector<std::string>& ids,
+                   const std::function<void(std::vector<model::Allocation>)>& then,
+                   const std::function<void()>& failed) {
+    cluster::AllocGetManyRequest request;
+    request.mutable_alloc_ids()->Add(ids.begin(), ids.end());
+    request.mutable_query()->set_auth_token(node_.secret_id());
+    const auto received = [then](const cluster::AllocGetManyResponse& response) {
+        then({response.allocs().begin(), response.allocs().end()});
+    };
+    call<cluster::AllocGetManyResponse>("Alloc.GetMany", request, received, failed);
+}
+
+void Client::send_inventory(uint64_t restore_index) {
+    cluster::InventoryRequest request;
+    request.set_secret_id(node_.secret_id());
+    auto& inventory = *request.mutable_inventory();
+    inventory.set_node_id(node_.id());
+    inventory.set_restore_index(restore_index);
+    memory_.fetched.clear();
+    for (const auto& [id, runner] : runners) {
+        kept_.insert(id);
+        auto& held = *inventory.add_allocs();
+        auto& alloc = *held.mutable_alloc() = *runner->attempt.alloc;
+        const auto& disk = runner->attempt.group().ephemeral_disk();
+        held.set_sticky_data(runner->attempt.has_disk && (disk.sticky() || disk.migrate()));
+        held.set_job_modify_index(alloc.job().job_modify_index());
+        held.set_job_submit_time(alloc.job().submit_time());
+        runner->write_status(alloc);
+        alloc.clear_job();
+        alloc.clear_handover();
+    }
+    call<cluster::WriteMeta>(
+        "Restores.Report", request, [this](const auto&) { poll(0); }, [this] { poll(0); });
+}
+
+void Client::report(const model::Allocation& update) {
+    memory_.unsent[update.id()] = update;
+    if (!std::exchange(memory_.sending, true)) after(report_delay_, [this] { send_reports(); });
+}
+
+void Client::send_reports() {
+    memory_.sending = !memory_.unsent.empty();
+    if (!memory_.sending) return;
+    if (!memory_.contacted || partitioned_) return after(kSecond, [this] { send_reports(); });
+    cluster::NodeUpdateAllocsRequest request;
+    request.set_node_id(node_.id());
+    request.set_secret_id(node_.secret_id());
+    const auto sent = std::make_shared<decltype(memory_.unsent)>(std::exchange(memory_.unsent, {}));
+    for (const auto& [id, update] : *sent) *request.add_allocs() = update;
+    const auto stored = [this, sent](const auto&) {
+        for (const auto& [id, update] : *sent)
+            if (!memory_.unsent.contains(id) && runners.contains(id))
+                runners.at(id)->input(agent::alloc_event::Acknowledged{update.client_status()});
+        after(report_delay_, [this] { send_reports(); });
+    };
+    call<cluster::NodeUpdateAllocsResponse>("Node.UpdateAllocs", request, stored, [this, sent] {
+        memory_.unsent.merge(*sent);
+        send_reports();
+    });
+}
+
+// ---- the list of allocations
+
+void Client::apply(const AllocList& list, std::vector<model::Allocation> allocs) {
+    std::erase_if(kept_, [&](const std::string& id) { return list.contains(id) || !runners.contains(id); });
+    for (const auto& id : kept_)
+        if (const auto& attempt = runners.at(id)->attempt; !attempt.stop_known)
+            allocs.emplace_back(*attempt.alloc).set_desired_status(std::string(model::kAllocDesiredStop));
+    std::ranges::stable_sort(allocs, {}, &model::Allocation::create_index);
+    for (auto& one : allocs) {
+        const auto alloc = std::make_shared<const model::Allocation>(std::move(one));
+        memory_.fetched[alloc->id()] = alloc->alloc_modify_index();
+        if (model::server_terminal(*alloc))
+            memory_.gate.mark_stopping(alloc->id(), agent::is_urgent_stop(*alloc));
+        if (runners.contains(alloc->id()))
+            runners.at(alloc->id())->update(alloc);
+        else if (!shutting_down_)
+            add(alloc);
+    }
+    for (const auto& [id, runner] : runners) {
+        if (list.contains(id) || kept_.contains(id)) continue;
+        runner->attempt.stop_known = true;
+        runner->attempt.has_disk = false;
+        if (memory_.gate.skip_wait(id)) runner->begin(nullptr);
+        runner->input(agent::alloc_event::Destroy{});
+    }
+    advance_gate();
+    if (std::exchange(memory_.contacted, true)) return;
+    for (const auto& [id, runner] : runners) runner->input(agent::alloc_event::ServerContact{});
+}
+
+void Client::add(const AllocationPtr& alloc) {
+    if (model::client_terminal(*alloc)) return;
+    if (model::server_terminal(*alloc) && !memory_.gate.has_predecessor(*alloc)) {
+        model::Allocation update;
+        update.set_id(alloc->id());
+        update.set_client_status(std::string(model::kAllocClientComplete));
+        return report(update);
+    }
+    const auto runner = runners[alloc->id()] = std::make_shared<Runner>(*this, alloc);
+    if (memory_.gate.add(*alloc, kept_).empty()) runner->begin(nullptr);
+}
+
+void Client::on_ended(const std::string& id) {
+    memory_.gate.remove(id);
+    after(0, [this] { advance_gate(); });
+}
+
+void Client::advance_gate() {
+    const auto decisions = memory_.gate.advance();
+    for (const auto& id : decisions.start) runners.at(id)->begin(nullptr);
+    for (const auto& id : decisions.hurry) runners.at(id)->input(agent::alloc_event::Hurry{});
+}
+
+}  // namespace drover::server::sim::generated

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// A simulated client. The real AllocMachine, TaskMachine and StartGate make its decisions. Only their
+// surroundings are imitated: the driver, the state store and the connection to the servers.
+#pragma once
+#include "agent/alloc/alloc_spec.h"
+#include "agent/alloc/start_gate.h"
+#include "simulator/servers.h"
+#include "tests/sim/generated/ledger.h"
+
+namespace drover::server::sim::generated {
+
+class Client;
+using AllocationPtr = std::shared_ptr<const model::Allocation>;
+
+struct StoredAlloc {
+    AllocationPtr alloc;
+    client::AllocRecord record;
+    std::map<std::string, client::TaskRecord> tasks;
+};
+
+// Performs the actions of one allocation's state machines. It ends with its agent.
+class Runner : public std::enable_shared_from_this<Runner> {
+ public:
+    Runner(Client& client, const AllocationPtr& alloc);
+    void begin(const StoredAlloc* stored);  // null for a new allocation
+    void update(const AllocationPtr& alloc);
+    void input(const agent::AllocInput& event);
+    void input(const std::string& task, const agent::TaskInput& event);
+    void deliver_exits();
+    void write_status(model::Allocation& out) const;
+    std::vector<agent::TaskView> views() const;
+    const agent::AllocMachine& machine() const { return machine_; }
+
+    Attempt& attempt;
+
+ private:
+    struct Task {
+        agent::TaskMachine machine;
+        uint64_t timer = 0;  // invalidates earlier timers
+        bool awaits_exit = false;
+    };
+    void perform(const agent::AllocAction& action);
+    void perform(const std::string& name, const agent::TaskAction& action);
+    void after(int64_t delay, const std::function<void()>& work);
+    void await_handover(const model::Allocation& current);
+    void report();
+    agent::TaskSpec task_spec(const model::Task& task) const;
+    Process* find_process(const std::string& task);
+
+    Client& client_;
+    agent::AllocMachine machine_;
+    std::map<std::string, Task> tasks_;
+    const int64_t received_at_;
+    uint64_t timer_ = 0;
+    bool evaluation_posted_ = false;
+};
+
+class Client {
+ public:
+    Client(SimulatedRuntime& runtime, Servers& servers, Ledger& records, model::Node node,
+           int64_t report_delay)
+        : world(runtime),
+          ledger(records),
+          servers_(servers),
+          node_(std::move(node)),
+          report_delay_(report_delay) {}
+
+    // These return false if they change nothing.
+    bool boot();  // or only starts the agent; waits for a shutdown that is under way
+    bool kill_agent();
+    bool power_off();
+    bool shut_down();
+    bool set_partitioned(bool partitioned);
+
+    const model::Node& node() const { return node_; }
+    bool is_healthy() const { return agent_runs_ && !partitioned_ && !shutting_down_; }
+    std::string boot_id() const { return std::to_string(boots_); }
+
+    // The driver. Its processes outlive the agent.
+    void start_process(Attempt& attempt, const std::string& task, const std::string& task_id);
+    void signal_process(Attempt& attempt, Process& process, int64_t kill_timeout);
+    void warn_process(Attempt& attempt, Process& process);
+    void exit_process(Attempt& attempt, Process& process, int64_t delay, int code);
+
+    // For runners.
+    void report(const model::Allocation& update);
+    void on_ended(const std::string& id);
+    void fetch(const std::vector<std::string>& ids,
+               const std::function<void(std::vector<model::Allocation>)>& then,
+               const std::function<void()>& failed);
+
+    SimulatedRuntime& world;
+    Ledger& ledger;
+    std::map<std::string, std::shared_ptr<Runner>> runners;
+    std::map<std::string, StoredAlloc> store;
+
+ private:
+    using AllocList = std::map<std::string, uint64_t>;
+    void after(int64_t delay, const std::function<void()>& work);
+    template <class Response, class Request>
+    void call(std::string_view method, Request request, const std::function<void(const Response&)>& then,
+              const std::function<void()>& failed);
+    void register_node();
+    void heartbeat();
+    void watch_silence();
+    void poll(uint64_t index);
+    void send_inventory(uint64_t restore_index);
+    void send_reports();
+    void apply(const AllocList& list, std::vector<model::Allocation> allocs);
+    void add(const AllocationPtr& alloc);
+    void advance_gate();
+    void advance_shutdown(int seconds);
+    void mark_fault();
+
+    // What an agent loses when it ends.
+    struct Memory {
+        agent::StartGate gate;
+        AllocList fetched;
+        std::map<std::string, model::Allocation> unsent;
+        bool polling = false, contacted = false, sending = false;
+        int64_t response_due = 0;
+    };
+    Servers& servers_;
+    const model::Node node_;
+    const int64_t report_delay_;
+    Memory memory_;
+    std::set<std::string> kept_;  // allocations that a restore has removed
+    uint64_t boots_ = 1, agents_ = 0;
+    bool agent_runs_ = false, partitioned_ = false, shutting_down_ = false, reboots_ = false;
+};
+
+}  // namespace drover::server::sim::generated

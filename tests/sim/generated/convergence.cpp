@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: Apache-2.0
+// The invariants that hold once all faults are repaired.
+#include "proto/cluster/health.pb.h"
+#include "server-lite/state/dependencies.h"
+#include "server-lite/state/runs.h"
+#include "tests/sim/generated/cluster.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+// Returns true if a service waits for an operator, or has tasks that keep failing.
+bool needs_operator(const State& state, const model::Job& job) {
+    const auto deployment = state.latest_deployment("default", job.id());
+    if (deployment && deployment->job_version() == job.version() &&
+        deployment->status() != model::kDeploymentSuccessful) {
+        const auto& update = job.task_groups(0).update();
+        if (deployment->status() != model::kDeploymentRunning ||
+            (update.canary() > 0 && !update.auto_promote()))
+            return true;
+    }
+    return job.task_groups(0).tasks(0).env().at("BROKEN") == "1";
+}
+
+bool has_failed(const Ledger& ledger, const model::Job& job) {
+    return std::ranges::any_of(ledger.attempts, [&](const auto& one) {
+        return one.second.job_id == job.id() &&
+               (one.second.has_failed_process() || one.second.repeat_allowed);
+    });
+}
+
+std::string service_difference(const Cluster& cluster, const model::Job& job) {
+    std::multiset<std::string> wanted, running;
+    for (const auto& group : job.task_groups())
+        for (int64_t index = 0; index < group.count() && !job.stop(); ++index) {
+            const auto name = fmt::format("{}.{}[{}]", job.id(), group.name(), index);
+            if (job.type() == model::kJobTypeService) wanted.insert(name);
+            for (const auto& client : cluster.clients)
+                if (job.type() == model::kJobTypeSystem &&
+                    std::ranges::count(job.constraints(), client.node().name(),
+                                       &model::Constraint::r_target) == 0)
+                    wanted.insert(name + "@" + client.node().name());
+        }
+    for (const auto& [id, attempt] : cluster.ledger.attempts)
+        if (attempt.job_id == job.id() && attempt.runs("main"))
+            running.insert(release_of(attempt.alloc->job()) == release_of(job) ? attempt.slot
+                                                                               : "outdated " + attempt.slot);
+    const bool out_of_attempts =
+        has_failed(cluster.ledger, job) && !job.task_groups(0).reschedule_policy().unlimited();
+    if (out_of_attempts ? std::ranges::includes(wanted, running) : wanted == running) return "";
+    return fmt::format("{} runs [{}] instead of [{}]", job.id(), fmt::join(running, " "),
+                       fmt::join(wanted, " "));
+}
+
+bool is_excused(const State& state, const model::Job& job) {
+    if (job.stop()) return false;
+    if (has_eval(state, job, model::kEvalStatusBlocked)) return true;
+    if (!model::runs_to_completion(job.type())) return needs_operator(state, job);
+    return has_held_work(state.summary("default", job.id()).get()) || !dependency_hold(state, job).empty();
+}
+
+// Returns what has not reached its final state yet, or an empty string.
+std::string unsettled(const Cluster& cluster) {
+    const auto state = cluster.servers->state();
+    if (!state) return "there is no leader";
+    for (const auto& client : cluster.clients)
+        if (const auto node = state->node(client.node().id());
+            !client.is_healthy() || !node || !node_ready(*node))
+            return client.node().name() + " is not ready";
+    for (const auto& [id, attempt] : cluster.ledger.attempts) {
+        const auto record = state->alloc(id);
+        const bool active = record && !record->brief.client_terminal;
+        if (active != attempt.runs() || (active && record->brief.client_status != model::kAllocClientRunning))
+            return fmt::format("{} is shown as {}", describe(attempt),
+                               record ? record->brief.client_status : "removed");
+        if (active && (record->brief.server_terminal || is_run(*record->job) || !attempt.runs("main") ||
+                       attempt.runs("poststart")))
+            return describe(attempt) + " still runs";
+    }
+    std::string found;
+    state->jobs.each([&](std::string_view key, const JobPtr& job) {
+        if (is_excused(*state, *job)) return true;
+        if (!model::runs_to_completion(job->type())) found = service_difference(cluster, *job);
+        if (is_run(*job) && state->summaries.get(key)->outcome().empty())
+            found = job->id() + " has no outcome";
+        if (found.empty() && has_eval(*state, *job, model::kEvalStatusPending) && is_run(*job))
+            found = job->id() + " is being evaluated";
+        return found.empty();
+    });
+    return found;
+}
+
+std::vector<JobPtr> all_jobs(const Cluster& cluster) {
+    std::vector<JobPtr> jobs;
+    cluster.state()->jobs.each([&](std::string_view, const JobPtr& job) { jobs.push_back(job); });
+    return jobs;
+}
+
+// Undoes faults, drains and pauses. Periodic jobs are stopped, because they never come to rest.
+void repair(Cluster& cluster, User& user) {
+    user.perform({"revive-servers"});
+    for (size_t node = 0; node < cluster.clients.size(); ++node)
+        for (const char* verb : {"reconnect", "boot", "undrain"})
+            user.perform({verb, {{"node", std::to_string(node)}}});
+    for (const auto& job : all_jobs(cluster)) {
+        user.perform({"resume-task", {{"job", job->id()}}});
+        if (job->has_periodic() && !job->stop()) user.perform({"stop", {{"job", job->id()}}});
+    }
+}
+
+void settle(Cluster& cluster, User& user, const std::string& invariant) {
+    constexpr int kRoundSeconds = 5, kSecondsMax = 3600;
+    int calm = 0;
+    for (int seconds = 0; seconds < kSecondsMax && calm < 3 && cluster.ledger.violation().empty();
+         seconds += kRoundSeconds) {
+        repair(cluster, user);
+        cluster.wait(kRoundSeconds);
+        calm = unsettled(cluster).empty() ? calm + 1 : 0;
+    }
+    cluster.ledger.check(invariant, calm > 0, unsettled(cluster));
+}
+
+void check_counts(Cluster& cluster) {
+    const auto state = cluster.state();
+    std::map<std::string, int64_t> running;  // by job
+    int64_t total = 0;
+    for (const auto& [id, attempt] : cluster.ledger.attempts) {
+        const auto job = attempt.runs() ? state->job("default", attempt.job_id) : nullptr;
+        if (job && job->create_index() == attempt.alloc->job().create_index()) ++running[attempt.job_id];
+        const auto record = state->alloc(id);
+        if (attempt.runs() || (record && held_for_replacement(*record))) ++total;
+    }
+    bool all_well = true;
+    for (const auto& job : all_jobs(cluster)) {
+        const auto summary = state->summary("default", job->id());
+        int64_t shown = 0;
+        for (const auto& [name, group] : summary->summary())
+            shown += group.running() + group.starting() + group.unknown();
+        cluster.ledger.check("counts match", shown == running[job->id()], "the summary of " + job->id());
+        all_well = all_well && !is_excused(*state, *job) && !has_failed(cluster.ledger, *job) &&
+                   (!is_run(*job) || summary->outcome() == "succeeded");
+    }
+    cluster.ledger.check("counts match", state->quota_use_of("default").allocs == total, "the quota usage");
+    if (!all_well) return;
+    const auto health = cluster.servers->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems",
+                                                                              cluster::ListRequest());
+    std::string problems;
+    for (const auto& problem : health.value().list().problems())
+        if (!problem.job_id().empty()) problems += problem.kind() + ": " + problem.description();
+    cluster.ledger.check("health is silent", problems.empty(), problems);
+}
+
+void check_evaluations(Cluster& cluster, User& user) {
+    const auto state = cluster.state();
+    const auto jobs = all_jobs(cluster);
+    for (const auto& job : jobs) {
+        const auto deployment = state->latest_deployment("default", job->id());
+        // Timers and failures without reschedule attempts lead to placements by design.
+        if (has_eval(*state, *job, model::kEvalStatusPending) ||
+            (deployment && deployment->status() == model::kDeploymentRunning) ||
+            (!is_run(*job) &&
+             (!job->task_groups(0).reschedule_policy().unlimited() || needs_operator(*state, *job)) &&
+             has_failed(cluster.ledger, *job)))
+            return;
+    }
+    for (const auto& job : jobs) {
+        const size_t before = cluster.ledger.attempts.size();
+        cluster.ledger.note("evaluate job=" + job->id());
+        if (!user.perform({"evaluate", {{"job", job->id()}}})) continue;
+        cluster.wait(1);
+        cluster.ledger.check("an evaluation places nothing", cluster.ledger.attempts.size() == before,
+                             job->id());
+    }
+}
+
+}  // namespace
+
+void check_convergence(Cluster& cluster, User& user) {
+    cluster.ledger.note("all faults are repaired");
+    settle(cluster, user, "the cluster converges");
+    if (!cluster.ledger.violation().empty()) return;
+    check_counts(cluster);
+    check_evaluations(cluster, user);
+    cluster.ledger.note("all jobs are purged");
+    for (const auto& job : all_jobs(cluster)) user.perform({"purge", {{"job", job->id()}}});
+    settle(cluster, user, "purging leaves nothing");
+    user.perform({"gc"});
+    cluster.wait(1);
+    const auto state = cluster.state();
+    cluster.ledger.check(
+        "purging leaves nothing", state->allocs.empty() && state->evals.empty() && state->deployments.empty(),
+        fmt::format("{} allocations and {} evaluations", state->allocs.size(), state->evals.size()));
+    for (const auto& client : cluster.clients)  // clients keep what a restore has removed
+        cluster.ledger.check("purging leaves nothing", client.store.empty() || state->restored != 0,
+                             client.node().name());
+}
+
+}  // namespace drover::server::sim::generated

@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+// Generates scenarios. A feature or an operation is one row of a table here. `a|b` is a choice, and a setting
+// that ends in `?` is sometimes left out.
+#include <random>
+
+#include "base/strings.h"
+#include "tests/sim/generated/scenario.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+struct JobFeature {
+    std::string_view types;  // s: service, b: batch, S: system, B: sysbatch
+    std::string_view settings;
+    std::string_view excludes = {};
+};
+
+const std::vector<JobFeature> kJobFeatures = {
+    {"b", "array=1|2|4"},
+    {"b", "array=2|4 stagger=15|40"},
+    {"sbS", "disk=sticky"},
+    {"bB", "exits-cleanly"},
+    {"b", "array=2|3 stagger=7|20"},
+    {"sb", "gang=together|individual", "array"},
+    {"b", "gang=together ends-with-leader", "array"},
+    {"sbSB", "groups=2"},
+    {"sbSB", "prestart=1|8"},
+    {"sbSB", "poststart=3|40"},
+    {"sbSB", "poststop=2|12|25|45"},
+    {"sbSB", "sidecar"},
+    {"sbSB", "sibling=5|70 leader?"},
+    {"sbSB", "delay=4|20"},
+    {"sbSB", "task-delay=6"},
+    {"sbSB", "stops-in=3|12|40"},
+    {"sbSB", "exits-cleanly"},
+    {"sbSB", "restarts=1"},
+    {"sbSB", "priority=20|80"},
+    {"sbSB", "memory=700|1500"},
+    {"sbSB", "port"},
+    {"sbSB", "gpus=1|2"},
+    {"sbSB", "gpus=1 gpu-share=5|8"},
+    {"sbSB", "cores=1|2"},
+    {"sb", "volume"},
+    {"sbS", "disk=sticky|migrate"},
+    {"sb", "placement=distinct|spread|affinity|pinned"},
+    {"sb", "reschedules=1|2"},
+    {"sbSB", "lost-after=60|3600 reconcile=keep_original|keep_replacement|longest_running?"},
+    {"sb", "no-replace lost-after=60|3600", "gang"},
+    {"sb", "stop-after=5|40", "lost-after"},
+    {"bB", "limit=15|50 warning=8?"},
+    {"bB", "warning=10 exits-cleanly?"},
+    {"bB", "no-requeue"},
+    {"bB", "fails=0|1"},
+    {"bB", "stagger=10|45"},
+    {"bB", "needs=a after=failure|any?"},
+    {"bB", "retention"},
+    {"bB", "launch=periodic|dispatch"},
+    {"sS", "parallel=1|2 auto-revert?"},
+    {"s", "parallel=1 canary=1|2 auto-promote? auto-revert?", "gang"},
+};
+
+// The steps of a row have the same job and node. They keep their order, and other steps can come between
+// them.
+const std::vector<std::vector<std::string_view>> kOperations = {
+    {"edit job priority=30|60|90"},
+    {"edit job tasks broken?"},
+    {"edit job array=1|3"},
+    {"edit job limit=30|300"},
+    {"edit job avoid=0|1"},
+    {"scale job count=0|1|2|3|5"},
+    {"stop job no-delay?", "start job"},
+    {"stop job", "edit job priority=40", "start job"},
+    {"stop job", "wait s=420", "start|retry job"},
+    {"purge job", "run job"},
+    {"run job"},
+    {"revert job"},
+    {"evaluate job force?"},
+    {"launch job"},
+    {"hold job index=0|1|2?", "release job"},
+    {"cancel job index=0|1|2"},
+    {"wait s=1|35", "retry job index=0|1? all?"},
+    {"edit job tasks", "promote|fail-deployment|set-healthy job"},
+    {"pause-deployment job", "resume-deployment job"},
+    {"stop-alloc job pick=0|1|2 force?"},
+    {"restart-alloc job pick=0|1 all?"},
+    {"pause-task job pick=0|1", "resume-task job"},
+    {"crash-task job pick=0|1|2"},
+    {"fail-device job pick=0|1"},
+    {"drain node deadline=1|20|90 keep-system?", "undrain node"},
+    {"cordon node", "undrain node"},
+    {"partition node", "reconnect node"},
+    {"partition node", "wait s=40", "reconnect node"},
+    {"power-off node", "wait s=5|40", "boot node"},
+    {"shut-down node", "boot node"},
+    {"shut-down|partition node", "stop|edit job priority=60 tasks?", "boot node"},
+    {"kill-agent node", "boot node"},
+    {"power-off node", "purge-node node", "boot node"},
+    {"gc"},
+    {"power-off|partition node", "wait s=40", "gc", "boot node"},
+    {"snapshot", "restore"},
+    {"snapshot", "wait s=60", "gc", "restore"},
+    {"kill-leader", "revive-servers"},
+};
+
+class Generator {
+ public:
+    explicit Generator(uint64_t seed) : seed_(seed), random_(seed) {
+        const size_t rarity = 2 + pick(7);
+        for (const auto& feature : kJobFeatures)
+            if (pick(rarity) == 0) features_.push_back(feature);
+        for (const size_t count = 2 + pick(5); operations_.size() < count;)
+            if (const auto& steps = kOperations[pick(kOperations.size())]; suits(steps.back()))
+                operations_.push_back(steps);
+        if (!crowded_) return;
+        features_.push_back({"sbSB", "priority=20|50|80"});
+        operations_.push_back({"stop job"});
+    }
+
+    Scenario generate() {
+        Scenario scenario = {choose("cluster preemption? late=1|4? quota=3000|5000?")};
+        scenario[0].settings["seed"] = std::to_string(seed_);
+        scenario[0].settings["nodes"] = std::to_string(nodes_);
+        const auto fails_server = [](const auto& steps) { return steps[0] == "kill-leader"; };
+        if (std::ranges::any_of(operations_, fails_server) && pick(4) == 0)
+            scenario[0].settings["servers"] = "3";
+        for (size_t job = 0; job < jobs_; ++job) {
+            scenario.push_back(choose_job(job_name(job)));
+            if (pick(2) == 0) scenario.push_back(choose("wait s=2|6|15"));
+        }
+        std::vector<Scenario> begun;
+        for (size_t left = 8 + pick(18); left > 0; --left) {
+            if (pick(6) > 0)
+                scenario.push_back(choose(hurried_ ? "wait s=1|1|2|3|5|8|20" : "wait s=1|2|4|7|11|18|30|50"));
+            const size_t which = pick(begun.size() + 1);
+            if (which == begun.size()) begun.push_back(choose_operation());
+            scenario.push_back(begun[which].front());
+            begun[which].erase(begun[which].begin());
+            std::erase_if(begun, [](const Scenario& rest) { return rest.empty(); });
+        }
+        return scenario;
+    }
+
+ private:
+    size_t pick(size_t below) { return random_() % below; }
+    // Returns false for a step that would mostly be refused for this seed's usual job type.
+    bool suits(std::string_view step) const {
+        if (step.find("deployment") != std::string::npos) return std::tolower(usual_type_) == 's';
+        for (const char* word : {"release", "cancel", "retry job index", "launch", "array=", "limit="})
+            if (step.find(word) != std::string::npos) return std::tolower(usual_type_) == 'b';
+        return true;
+    }
+
+    char pick_type() { return "bbbbsssSB"[pick(9)]; }
+    static std::string job_name(size_t job) { return {static_cast<char>('a' + job)}; }
+
+    Step choose(std::string_view pattern) {
+        std::string line;
+        for (auto word : split(pattern, ' ')) {
+            if (word.ends_with('?') && pick(3) > 0) continue;
+            if (word.ends_with('?')) word.pop_back();
+            const size_t values = word.find('=') + 1;  // 0 without a name
+            const auto choices = split(word.substr(values), '|');
+            line.append(word, 0, values).append(choices[pick(choices.size())]).append(" ");
+        }
+        return parse_scenario(line)[0];
+    }
+
+    Step choose_job(const std::string& name) {
+        static const std::map<char, std::string> kTypes = {{'b', "batch count=1|2|3|4 runs=4|12|30|90"},
+                                                           {'s', "service count=1|2|3"},
+                                                           {'S', "system"},
+                                                           {'B', "sysbatch runs=4|30|90"}};
+        const char type = types_.try_emplace(name, pick(3) > 0 ? usual_type_ : pick_type()).first->second;
+        auto step = choose("run job=" + name + " type=" + kTypes.at(type));
+        for (const auto& feature : features_)
+            if (feature.types.find(type) != std::string::npos && !step.has(std::string(feature.excludes)) &&
+                pick(4) > 0)
+                step.settings.merge(choose(std::string("run ").append(feature.settings)).settings);
+        if (name == "a" || std::tolower(types_.at("a")) != 'b') step.settings.erase("needs");
+        if (crowded_) step.settings.try_emplace("memory", "900");
+        return step;
+    }
+
+    Scenario choose_operation() {
+        const auto job = job_name(pick(2) == 0 ? 0 : pick(jobs_));  // operations often meet
+        const auto node = std::to_string(pick(nodes_));
+        Scenario steps;
+        for (const auto pattern : operations_[pick(operations_.size())]) {
+            auto& step = steps.emplace_back(pattern == "run job" ? choose_job(job) : choose(pattern));
+            if (step.has("job")) step.settings["job"] = job;
+            if (step.has("node")) step.settings["node"] = node;
+        }
+        return steps;
+    }
+
+    const uint64_t seed_;
+    std::mt19937_64 random_;
+    const size_t nodes_ = 1 + pick(3), jobs_ = 1 + pick(4);
+    const char usual_type_ = pick_type();
+    const bool crowded_ = pick(3) == 0, hurried_ = pick(2) == 0;
+    std::vector<JobFeature> features_;
+    std::vector<std::vector<std::string_view>> operations_;
+    std::map<std::string, char> types_;  // a job keeps its type
+};
+
+}  // namespace
+
+Scenario generate_scenario(uint64_t seed) {
+    return Generator(seed).generate();
+}
+
+}  // namespace drover::server::sim::generated

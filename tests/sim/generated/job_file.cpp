@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+// Turns the settings of a `run` step into HCL.
+#include "base/strings.h"
+#include "tests/sim/generated/scenario.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+class JobFile {
+ public:
+    explicit JobFile(Step step) : step_(std::move(step)) {
+        step_.settings.insert({{"type", "batch"},
+                               {"count", "1"},
+                               {"memory", "100"},
+                               {"restarts", "0"},
+                               {"after", "success"},
+                               {"stops-in", "0"},
+                               {"runs", "30"}});
+    }
+
+    std::string write() {
+        add("job", "job '%' {");
+        add("type", "type = '%'");
+        add("priority", "priority = %");
+        add("retention", "retention = '24h'");
+        add("needs", "dependency '%' { after = '" + step_.text("after") + "' }");
+        add("launch=periodic", "periodic {; crons = ['* * * * *']; prohibit_overlap = true; }");
+        add("launch=dispatch", "parameterized {}");
+        add("gang", step_.has("ends-with-leader") ? "gang 'ring' {; recovery = '%'; completion = 'leader'; }"
+                                                  : "gang 'ring' { recovery = '%' }");
+        group("g");
+        if (step_.has("groups")) group("h");
+        return replace_all(replace_all(text_ + "}\n", "'", "\""), ";", "\n");
+    }
+
+ private:
+    // Adds the lines if the step has the setting. `%` stands for its value.
+    void add(const std::string& setting, const std::string& lines) {
+        const auto parts = split(setting, '=');
+        if (step_.has(parts[0]) && (parts.size() == 1 || step_.text(parts[0]) == parts[1]))
+            add(replace_all(lines, "%", step_.text(parts[0])));
+    }
+    void add(const std::string& lines) { text_.append(lines).append(";"); }
+
+    void group(const std::string& name) {
+        const bool batch = step_.text("type").ends_with("batch");
+        add("group '" + name + "' {");
+        add("count", "count = %");
+        if (name == "g") add("array", "max_concurrent = %");
+        if (name == "g") add("port", "network {; port 'http' { static = 80 }; }");
+        add("gang", "gang = 'ring'");
+        add("delay", "shutdown_delay = '%s'");
+        add("limit", "max_run_duration = '%s'");
+        add("warning", "warning {; signal = 'SIGUSR1'; before = '%s'; }");
+        add("no-requeue", "requeue = false");
+        add("disk", "ephemeral_disk { % = true }");
+        add("volume",
+            "volume 'data' {; type = 'host'; source = 'data'; attachment_mode = 'file-system';"
+            "access_mode = 'single-node-single-writer'; }");
+        add("placement=distinct", "constraint { distinct_hosts = true }");
+        add("placement=spread", "spread { attribute = '${node.unique.name}' }");
+        add("placement=affinity", "affinity {; attribute = '${node.unique.name}'; value = 'n0'; }");
+        add("placement=pinned", "constraint {; attribute = '${node.unique.name}'; value = 'n0'; }");
+        policies();
+        task("main", batch ? step_.text("runs") : "0");
+        if (step_.has("sibling")) task("sibling", batch ? step_.text("sibling") : "0");
+        if (step_.has("sidecar")) task("sidecar", "0", "lifecycle {; hook = 'prestart'; sidecar = true; }");
+        for (const std::string hook : {"prestart", "poststart", "poststop"})
+            if (step_.has(hook)) task(hook, step_.text(hook), "lifecycle { hook = '" + hook + "' }");
+        add("}");
+    }
+
+    void policies() {
+        add("restarts", "restart {; attempts = %; delay = '5s'; interval = '24h'; mode = 'fail'; }");
+        add("reschedules",
+            "reschedule {; attempts = %; interval = '24h'; delay = '10s'; unlimited = false;"
+            "delay_function = 'constant'; }");
+        if (!step_.has("reschedules")) add("type=batch", "reschedule {; attempts = 0; unlimited = false; }");
+        add("stop-after", "disconnect { stop_on_client_after = '%s' }");
+        if (step_.has("lost-after")) {
+            add("lost-after", "disconnect {; lost_after = '%s'");
+            add("no-replace", "replace = false");
+            add("reconcile", "reconcile = '%'");
+            add("}");
+        }
+        if (!step_.has("parallel")) return;
+        add("parallel", "update {; max_parallel = %; min_healthy_time = '4s'; healthy_deadline = '1m'");
+        add("canary", "canary = %");
+        add("auto-promote", "auto_promote = true");
+        add("auto-revert", "auto_revert = true");
+        add("progress_deadline = '3m'; }");
+    }
+
+    // A task that runs for 0 seconds never exits by itself.
+    void task(const std::string& name, const std::string& seconds, const std::string& lifecycle = "") {
+        add("task '" + name + "' {; driver = 'mock'; kill_timeout = '15s';" + lifecycle);
+        add("env {; RUNS = '" + seconds + "'");
+        add("stops-in", "STOPS_IN = '%'");
+        add("exits-cleanly", "EXITS_CLEANLY = '1'");
+        if (name != "main") return add("}; resources {; cpu = 10; memory = 10; }; }");
+        add("stagger", "STAGGER = '%'");
+        add("fails", "FAILS = '%'");
+        add("}; resources {");
+        add("memory", "memory = %");
+        add("cores", "cores = %");
+        add("gpus", "device 'gpu' {; count = %");
+        if (step_.has("gpus")) add("gpu-share", "memory = '% GiB'");
+        add("gpus", "}");
+        add("}");
+        add("leader", "leader = true");
+        add("task-delay", "shutdown_delay = '%s'");
+        add("}");
+    }
+
+    Step step_;
+    std::string text_;
+};
+
+}  // namespace
+
+std::string job_file(const Step& step) {
+    return JobFile(step).write();
+}
+
+}  // namespace drover::server::sim::generated

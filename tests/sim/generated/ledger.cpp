@@ -1,0 +1,254 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/generated/ledger.h"
+
+#include "base/strings.h"
+#include "model/gangs.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+// Returns the share that the attempt uses of each exclusive resource.
+std::map<std::string, double> locks_of(const Attempt& attempt) {
+    std::map<std::string, double> locks;
+    const auto& given = attempt.alloc->allocated_resources();
+    for (const auto& port : given.shared().ports()) locks[fmt::format("port {}", port.value())] = 1;
+    const auto& task = given.tasks().at("main");
+    for (const auto core : task.cpu().reserved_cores()) locks[fmt::format("core {}", core)] = 1;
+    for (const auto& device : task.devices())
+        for (const auto& id : device.device_ids()) locks[id] = device.share() > 0 ? device.share() : 1;
+    if (!attempt.group().volumes().empty()) locks["volume"] = 1;
+    return locks;
+}
+
+// Returns true if the group promises a single copy even while the attempt's node is unreachable.
+bool is_guarded(const Attempt& attempt) {
+    const auto& block = attempt.group().disconnect();
+    return (block.has_replace() && !block.replace()) ||
+           (block.stop_on_client_after() > 0 && !attempt.agent_down);
+}
+
+}  // namespace
+
+std::string describe(const Attempt& attempt) {
+    return fmt::format("{} ({:.4} on {})", attempt.slot, attempt.id, attempt.node);
+}
+
+bool Attempt::runs(std::string_view task) const {
+    return std::ranges::any_of(
+        processes, [&](const Process& one) { return one.running && (task.empty() || one.task == task); });
+}
+
+bool Attempt::task_succeeded(std::string_view task) const {
+    const auto last = std::find_if(processes.rbegin(), processes.rend(),
+                                   [&](const Process& one) { return one.task == task; });
+    return last != processes.rend() && last->exit_code == 0 && !last->told_to_stop;
+}
+
+bool Attempt::succeeded() const {
+    return task_succeeded("main") && model::runs_to_completion(alloc->job().type()) &&
+           (group().tasks(0).leader() || !model::find_task(group(), "sibling") || task_succeeded("sibling"));
+}
+
+bool Attempt::has_failed_process() const {
+    return std::ranges::any_of(processes, [](const Process& one) {
+        return !one.running && one.exit_code != 0 && !one.told_to_stop;
+    });
+}
+
+void Permits::grant(uint64_t at, int64_t first, int64_t last, const std::string& group) {
+    grants_.push_back({at, first, last, group});
+}
+
+bool Permits::granted_after(uint64_t at, std::string_view group, int64_t index) const {
+    return std::ranges::any_of(grants_, [&](const Grant& one) {
+        return one.at > at && index >= one.first && index <= one.last &&
+               (one.group.empty() || one.group == group);
+    });
+}
+
+bool Permits::cover(const Attempt& attempt) const {
+    return granted_after(attempt.first_version, attempt.alloc->task_group(), attempt.index);
+}
+
+void Ledger::note(const std::string& event) {
+    const auto line = fmt::format("{:9.3f} {}\n", static_cast<double>(world_.mono_now()) / kSecond, event);
+    digest_ = digest_ * 31 + std::hash<std::string>()(line);
+    if (trace_ && violation_.empty()) fmt::print("{}", line);
+}
+
+void Ledger::check(const std::string& invariant, bool holds, const std::string& detail) {
+    count("invariant " + invariant);
+    if (!holds && violation_.empty()) violation_ = invariant + ": " + detail;
+}
+
+Attempt& Ledger::attempt(const model::Allocation& alloc, const model::Job& job) {
+    auto& one = attempts[alloc.id()];
+    if (!one.id.empty()) return one;
+    one.id = alloc.id();
+    one.job_id = job.id();
+    one.node = alloc.node_name();
+    one.slot = model::runs_on_every_node(job.type()) ? alloc.name() + "@" + one.node : alloc.name();
+    one.index = model::alloc_index(alloc.name());
+    one.first_version = job.job_modify_index();
+    one.placed_at = alloc.create_time();
+    one.canary = alloc.deployment_status().canary();
+    const auto& group = *model::find_group(job, alloc.task_group());
+    auto& limit = intents[job.id()].concurrency_max;
+    if (group.name() == "g")
+        limit = std::max(limit, group.has_max_concurrent() ? group.max_concurrent() : INT64_MAX);
+    return one;
+}
+
+bool Ledger::success_binds(const Attempt& attempt) {
+    const auto& intent = intents[attempt.job_id];
+    if (!attempt.succeeded() || attempt.has_failed_process() || attempt.repeat_allowed ||
+        intent.repeat.cover(attempt) ||
+        model::recovers_together(attempt.alloc->job(), attempt.alloc->task_group()))
+        return false;
+    if (attempt.unreachable && (attempt.reported_at == 0 || intent.reopen.cover(attempt))) return false;
+    return std::ranges::none_of(attempts, [&](const auto& entry) {
+        const auto& other = entry.second;
+        if (other.slot != attempt.slot || &other == &attempt) return false;
+        return attempt.unreachable && other.placed_at > attempt.placed_at &&
+               other.placed_at < attempt.reported_at;
+    });
+}
+
+Process& Ledger::start(Attempt& attempt, const std::string& task, const std::string& task_id) {
+    note(fmt::format("  {} starts {}", describe(attempt), task));
+    if (task != "poststop") check("no start after a stop", !attempt.stop_known, describe(attempt));
+    for (const auto& [id, other] : attempts) {
+        if (other.slot != attempt.slot) continue;
+        if (&other != &attempt && !other.processes.empty()) check_overlap(attempt, other, task);
+        if (task == "main" && other.succeeded() && (&other == &attempt || !attempt.unreachable))
+            check("success never repeats", !success_binds(other),
+                  describe(attempt) + " repeats " + describe(other));
+    }
+    check_order(attempt, task);
+    if (attempt.processes.empty()) {
+        check_admission(attempt);
+        check_disk(attempt);
+    }
+    auto& process = attempt.processes.emplace_back(Process{task, task_id});
+    check_resources(attempt);
+    return process;
+}
+
+void Ledger::check_overlap(const Attempt& attempt, const Attempt& other, const std::string& task) {
+    const auto& [older, newer] =
+        other.placed_at < attempt.placed_at ? std::tie(other, attempt) : std::tie(attempt, other);
+    if (newer.canary || older.canary || older.released || newer.released) return;
+    if (newer.unreachable && !is_guarded(newer)) return;
+    if (older.unreachable && (!is_guarded(older) || task == "poststop" || other.runs("poststop"))) return;
+    check("one copy of an index", !other.runs(), describe(attempt) + " starts beside " + describe(other));
+}
+
+void Ledger::check_resources(const Attempt& attempt) {
+    if (locks_of(attempt).empty()) return;
+    std::map<std::string, double> used;
+    for (const auto& [id, other] : attempts)
+        if (other.node == attempt.node && other.runs())
+            for (const auto& [name, share] : locks_of(other)) used[name] += share;
+    for (const auto& [name, share] : used)
+        check("one user of a resource", share < 1.001, fmt::format("{} of {}", name, describe(attempt)));
+}
+
+void Ledger::check_order(const Attempt& attempt, const std::string& task) {
+    const auto detail = task + " of " + describe(attempt);
+    if (task == "poststop") return check("lifecycle order", !attempt.runs(), detail);
+    check("lifecycle order", !attempt.runs("poststop") && !attempt.runs(task), detail);
+    const auto prepared = [](const Process& one) { return one.task == "prestart" && one.exit_code == 0; };
+    if (task == "main" && model::find_task(attempt.group(), "prestart"))
+        check("lifecycle order", std::ranges::any_of(attempt.processes, prepared), detail);
+}
+
+void Ledger::check_admission(const Attempt& attempt) {
+    const auto& job = attempt.alloc->job();
+    const auto& intent = intents[job.id()];
+    const auto count_attempts = [&](const auto& matches) {
+        return std::ranges::count_if(
+            attempts, [&](const auto& entry) { return entry.second.alloc && matches(entry.second); });
+    };
+    const auto counts = [](const Attempt& other) {
+        return other.runs() && !other.unreachable && !other.released;
+    };
+    for (const auto& [index, since] : intent.held_since)
+        if (index < 0 || (index == attempt.index && attempt.group().name() == "g"))
+            check("holds",
+                  attempt.placed_at < since + kSecond || !attempt.alloc->previous_allocation().empty(),
+                  describe(attempt));
+    if (attempt.group().has_max_concurrent() && !attempt.unreachable) {
+        const auto others = count_attempts([&](const Attempt& other) {
+            return counts(other) && other.job_id == job.id() &&
+                   other.group().name() == attempt.group().name();
+        });
+        check("max_concurrent", others < intent.concurrency_max, describe(attempt));
+    }
+    for (const auto& dependency : job.dependencies()) {
+        const auto& awaited = dependency.job_id();
+        const auto succeeded = [&](const Attempt& other) {
+            return other.job_id == awaited && other.succeeded();
+        };
+        // A job that is scaled to 0 succeeds without running.
+        if (dependency.after() == "success" && !intents[awaited].repeat.granted_after(0))
+            check("dependencies", count_attempts(succeeded) > 0, describe(attempt));
+    }
+    if (job.parent_id().empty() || job.dispatched() || intents[job.parent_id()].launched_by_hand) return;
+    const auto siblings = count_attempts([&](const Attempt& other) {
+        return counts(other) && other.job_id != job.id() && other.alloc->job().parent_id() == job.parent_id();
+    });
+    check("prohibit_overlap", siblings == 0 || attempt.unreachable, describe(attempt));
+}
+
+void Ledger::check_disk(const Attempt& attempt) {
+    const auto* last = std::exchange(last_started_[attempt.slot], &attempt);
+    const auto& disk = attempt.group().ephemeral_disk();
+    if (!last || !(disk.sticky() || disk.migrate()) || attempt.canary || last->canary) return;
+    const auto& intent = intents[attempt.job_id];
+    if (intent.discard.cover(*last) || intent.reopen.cover(*last) || last->released || last->runs()) return;
+    if (last->node != attempt.node && (!disk.migrate() || last->node_failed)) return;
+    // Two copies have different data, and either can win.
+    if (attempt.group().disconnect().lost_after() > 0 &&
+        std::ranges::any_of(attempts, [&](const auto& other) {
+            return other.second.slot == attempt.slot && other.second.unreachable;
+        }))
+        return;
+    check("sticky data", attempt.inherited_disk, describe(attempt) + " lacks the disk of " + describe(*last));
+}
+
+void Ledger::signal(Attempt& attempt, Process& process) {
+    note(fmt::format("  {} signals {}", describe(attempt), process.task));
+    process.told_to_stop = true;
+    const auto& group = attempt.group();
+    const auto has_duplicate = std::ranges::any_of(attempts, [&](const auto& other) {
+        return other.second.slot == attempt.slot && other.second.unreachable;
+    });
+    const bool ends_by_itself = attempt.has_failed_process() || attempt.task_succeeded("main");
+    const bool over_limit =
+        group.max_run_duration() > 0 && world_.unix_now() >= attempt.placed_at + group.max_run_duration();
+    const bool rolled_back = attempt.canary || group.update().auto_revert();
+    check("no stop without a cause",
+          attempt.stop_allowed || attempt.node_failed || has_duplicate || ends_by_itself || over_limit ||
+              rolled_back || !group.gang().empty() ||
+              attempt.alloc->desired_status() == model::kAllocDesiredEvict ||
+              intents[attempt.job_id].stop.cover(attempt),
+          describe(attempt) + ": " + attempt.alloc->desired_description());
+}
+
+void Ledger::exit(const Attempt& attempt, Process& process, std::optional<int> code) {
+    note(fmt::format("  {} {} exits with {}", describe(attempt), process.task, code.value_or(-1)));
+    process.running = false;
+    process.exit_code = code;
+}
+
+void Ledger::end(const Attempt& attempt, bool cut_short) {
+    check("no process outlives its allocation", !attempt.runs(), describe(attempt));
+    if (attempt.processes.empty() || !model::find_task(attempt.group(), "poststop") || cut_short) return;
+    const auto& last = attempt.processes.back();
+    check("poststop tasks run",
+          last.task == "poststop" && (!last.told_to_stop || attempt.stop_allowed || attempt.node_failed),
+          describe(attempt));
+}
+
+}  // namespace drover::server::sim::generated

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+// The record of what really ran and of what the user asked for. It checks the invariants that concern
+// processes. Each exception in its checks is a sentence in docs/jobs/guarantees.md.
+#pragma once
+#include <deque>
+#include <map>
+#include <set>
+
+#include "model/status.h"
+#include "proto/model/model.pb.h"
+#include "server-lite/runtime/simulated_runtime.h"
+
+namespace drover::server::sim::generated {
+
+using Coverage = std::map<std::string, int64_t>;  // how often each operation and invariant was exercised
+
+struct Process {
+    std::string task, task_id;
+    bool told_to_stop = false;  // by a stop signal, a preemption warning or a shutdown
+    bool running = true;
+    std::optional<int> exit_code = {};  // none after a power loss
+};
+
+// One allocation.
+struct Attempt {
+    std::string id, job_id, node;
+    std::string slot;  // the allocation's name and, in system and sysbatch jobs, its node
+    int64_t index = 0;
+    uint64_t first_version = 0;  // JobModifyIndex
+    int64_t placed_at = 0;
+    bool canary = false;
+    std::shared_ptr<const model::Allocation> alloc;  // as its client last received it; null before that
+    std::deque<Process> processes;
+
+    bool stop_known = false;   // its client has received a stop
+    bool unreachable = false;  // the servers gave up its node before they knew of its end
+    bool node_failed = false;  // its node had any fault
+    bool agent_down = false;   // its tasks ran without an agent
+    bool released = false;     // an operator or a restore gave it up
+    bool stop_allowed = false, repeat_allowed = false;
+    bool has_disk = false, inherited_disk = false;
+    int64_t reported_at = 0;  // when the servers stored its end
+
+    const model::TaskGroup& group() const { return *model::find_group(alloc->job(), alloc->task_group()); }
+    bool runs(std::string_view task = "") const;  // any task by default
+    bool task_succeeded(std::string_view task) const;
+    bool succeeded() const;
+    bool has_failed_process() const;
+};
+
+// Records, for all indexes or for single ones, the log index at which the user last allowed something.
+class Permits {
+ public:
+    void grant(uint64_t at, int64_t first = 0, int64_t last = INT64_MAX, const std::string& group = "");
+    bool granted_after(uint64_t at) const { return !grants_.empty() && grants_.back().at > at; }
+    bool granted_after(uint64_t at, std::string_view group, int64_t index) const;
+    bool cover(const Attempt& attempt) const;
+
+ private:
+    struct Grant {
+        uint64_t at;
+        int64_t first, last;
+        std::string group;
+    };
+    std::vector<Grant> grants_;
+};
+
+struct JobIntent {
+    Permits repeat;                         // succeeded indexes may run again
+    Permits reopen;                         // other finished indexes may
+    Permits stop;                           // running tasks may be signalled
+    Permits discard;                        // sticky disks may be dropped
+    std::map<int64_t, int64_t> held_since;  // by index; -1 stands for all
+    int64_t concurrency_max = 0;            // the highest max_concurrent that it has had
+    bool launched_by_hand = false;
+};
+
+class Ledger {
+ public:
+    Ledger(SimulatedRuntime& world, Coverage& coverage, bool trace)
+        : world_(world), coverage_(coverage), trace_(trace) {}
+
+    Attempt& attempt(const model::Allocation& alloc, const model::Job& job);  // adds it if it is new
+    Process& start(Attempt& attempt, const std::string& task, const std::string& task_id);
+    void signal(Attempt& attempt, Process& process);
+    void exit(const Attempt& attempt, Process& process, std::optional<int> code);
+    void end(const Attempt& attempt, bool cut_short);
+
+    void count(const std::string& what) { ++coverage_[what]; }
+    void check(const std::string& invariant, bool holds, const std::string& detail);
+    void note(const std::string& event);
+    bool tracing() const { return trace_; }
+    const std::string& violation() const { return violation_; }  // the first, as "invariant: detail"
+    uint64_t digest() const { return digest_; }
+    // Returns true if the attempt's success must keep its index from running again.
+    bool success_binds(const Attempt& attempt);
+
+    std::map<std::string, Attempt> attempts;   // by allocation ID
+    std::map<std::string, JobIntent> intents;  // by job ID
+
+ private:
+    void check_overlap(const Attempt& attempt, const Attempt& other, const std::string& task);
+    void check_resources(const Attempt& attempt);
+    void check_order(const Attempt& attempt, const std::string& task);
+    void check_admission(const Attempt& attempt);
+    void check_disk(const Attempt& attempt);
+
+    SimulatedRuntime& world_;
+    Coverage& coverage_;
+    const bool trace_;
+    std::map<std::string, const Attempt*> last_started_;  // by slot
+    std::string violation_;
+    uint64_t digest_ = 0;
+};
+
+std::string describe(const Attempt& attempt);
+
+}  // namespace drover::server::sim::generated

@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "model/runs.h"
+#include "proto/cluster/runs.pb.h"
+#include "server-lite/state/runs.h"
+#include "tests/sim/generated/cluster.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+// Returns the memory of a service that needs nothing else, or 0.
+int64_t plain_service_memory(const model::Job& job) {
+    const auto& group = job.task_groups(0);
+    const auto& resources = group.tasks(0).resources();
+    const bool plain = job.type() == model::kJobTypeService && job.version() == 0 &&
+                       job.task_groups_size() == 1 && group.gang().empty() && group.networks().empty() &&
+                       group.volumes().empty() && group.constraints().empty() &&
+                       resources.devices().empty() && resources.cores() == 0;
+    return plain ? resources.memory_mb() + int64_t{10} * group.tasks_size() : 0;
+}
+
+// An allocation can turn unhealthy after the deployment has succeeded.
+void check_deployment(Ledger& ledger, const State& state, const model::Job& job) {
+    const auto deployment = state.latest_deployment("default", job.id());
+    if (!deployment || deployment->status() != model::kDeploymentSuccessful ||
+        job.type() != model::kJobTypeService)
+        return;
+    for (const auto& [name, group] : deployment->task_groups())
+        ledger.check("a successful deployment has run",
+                     group.placed_allocs() == 0 || group.healthy_allocs() + group.unhealthy_allocs() > 0,
+                     job.id());
+}
+
+}  // namespace
+
+void Observer::observe() {
+    const auto state = cluster_.servers->state();
+    if (!state) return;
+    for (const auto& [id, since] : forgotten_since_)
+        cluster_.ledger.check("waiting work is scheduled", cluster_.world.mono_now() < since + 10 * kSecond,
+                              id);
+    if (last_ && last_->index == state->index) return;
+    observe_allocs(*state);
+    const bool nodes_changed = !last_ || state->table(TableId::Nodes) != last_->table(TableId::Nodes);
+    std::erase_if(forgotten_since_, [&](const auto& one) { return !state->job("default", one.first); });
+    state->jobs.each([&](std::string_view key, const JobPtr& job) {
+        cluster_.ledger.intents[job->id()];
+        check_deployment(cluster_.ledger, *state, *job);
+        if (is_run(*job) && (nodes_changed || forgotten_since_.contains(job->id()) ||
+                             state->summaries.get(key) != last_->summaries.get(key)))
+            observe_run(*state, *job);
+    });
+    last_ = state;
+}
+
+void Observer::observe_allocs(const State& state) {
+    auto& ledger = cluster_.ledger;
+    state.allocs.each([&](std::string_view id, const AllocPtr& record) {
+        const auto before = last_ ? last_->alloc(id) : nullptr;
+        if (before == record) return;
+        const auto& alloc = *record->alloc;
+        auto& attempt = ledger.attempt(alloc, *record->job);
+        const auto& status = alloc.client_status();
+        attempt.unreachable |= status == model::kAllocClientLost || status == model::kAllocClientUnknown ||
+                               !alloc.alloc_states().empty();
+        attempt.node_failed |= attempt.unreachable;
+        attempt.released |= attempt.unreachable && alloc.desired_transition().migrate() &&
+                            (!before || !before->brief.server_terminal);
+        attempt.stop_allowed |= (alloc.desired_transition().migrate() && !before) ||
+                                alloc.desired_status() == model::kAllocDesiredEvict;
+        if (record->brief.client_terminal && status != model::kAllocClientLost && attempt.reported_at == 0)
+            attempt.reported_at = alloc.modify_time();
+        if (!before && last_) check_priority(state, *record);
+        if (!before || before->brief.client_status != status ||
+            before->brief.alloc_modify_index != alloc.alloc_modify_index())
+            ledger.note(fmt::format("    servers: {} v{} after {:.4} {} {} {}", describe(attempt),
+                                    record->job->version(), alloc.previous_allocation(), status,
+                                    alloc.desired_status(), alloc.desired_description()));
+    });
+    for (const auto& client : cluster_.clients) {
+        if (!is_cut_off(state.node(client.node().id()).get())) continue;
+        for (auto& [id, attempt] : ledger.attempts) {
+            if (attempt.node != client.node().name()) continue;
+            attempt.node_failed = true;
+            attempt.unreachable |= attempt.reported_at == 0;
+        }
+    }
+}
+
+void Observer::check_priority(const State& state, const AllocRecord& placed) {
+    const int64_t memory = plain_service_memory(*placed.job);
+    const auto eval = last_->eval(placed.brief.eval_id);
+    if (memory == 0 || !eval || eval->status() != model::kEvalStatusBlocked ||
+        state.restored != last_->restored)
+        return;
+    state.jobs.each([&](std::string_view, const JobPtr& rival) {
+        const int64_t needed = plain_service_memory(*rival);
+        if (rival->priority() <= placed.job->priority() || needed == 0 || needed > memory ||
+            !has_eval(*last_, *rival, model::kEvalStatusBlocked))
+            return;
+        cluster_.ledger.check("freed capacity goes by priority",
+                              !has_eval(state, *rival, model::kEvalStatusBlocked),
+                              placed.job->id() + " overtakes " + rival->id());
+    });
+}
+
+void Observer::observe_run(const State& state, const model::Job& job) {
+    auto& ledger = cluster_.ledger;
+    cluster::RunGetRequest request;
+    request.set_job_id(job.id());
+    const auto response = cluster_.servers->call_sync<cluster::RunGetResponse>("Runs.Get", request);
+    if (!response || !response->has_run()) return;
+    const auto& run = response->run();
+    const auto& intent = ledger.intents[job.id()];
+    // Returns true for a new outcome.
+    const auto track = [&](const std::string& name, const std::string& status, const auto& may_change) {
+        auto& seen = outcomes_[name];
+        if (!seen.status.empty() && model::is_outcome(seen.status))
+            ledger.check("outcomes are final", seen.status == status || may_change(seen.index),
+                         fmt::format("{} was {}, and is {}", name, seen.status, status));
+        if (seen.status == status) return false;
+        ledger.note(fmt::format("    run: {} is {}", name, status));
+        seen = {status, state.index};
+        return model::is_outcome(status);
+    };
+    track(job.id(), run.status(), [&](uint64_t since) { return intent.reopen.granted_after(since); });
+    const bool per_node = model::runs_on_every_node(job.type());
+    for (const auto& range : run.indexes())
+        for (int64_t index = range.first(); index <= range.last() && (run.ended() || !run.gang()); ++index) {
+            const auto name = fmt::format("{}.{}[{}]", job.id(), range.group(), index);
+            const auto reopened = [&](uint64_t since) {
+                return run.gang() ? intent.reopen.granted_after(since)
+                                  : intent.reopen.granted_after(since, range.group(), index);
+            };
+            if (track(name, range.status(), reopened) && (!per_node || !range.node_name().empty()))
+                check_index(
+                    job, range, index,
+                    per_node ? fmt::format("{}.{}[0]@{}", job.id(), range.group(), range.node_name()) : name);
+        }
+    const bool nodes_ready = std::ranges::all_of(cluster_.clients, [&](const Client& client) {
+        const auto node = state.node(client.node().id());
+        return node && node_ready(*node);
+    });
+    if (nodes_ready && run.counts().contains("waiting") && job.dependencies().empty() && job.version() == 0 &&
+        !run.gang() && !job.task_groups(0).has_max_concurrent() &&
+        !has_eval(state, job, model::kEvalStatusPending) && !has_eval(state, job, model::kEvalStatusBlocked))
+        forgotten_since_.try_emplace(job.id(), cluster_.world.mono_now());
+    else
+        forgotten_since_.erase(job.id());
+}
+
+void Observer::check_index(const model::Job& job, const model::RunIndex& range, int64_t index,
+                           const std::string& slot) {
+    auto& ledger = cluster_.ledger;
+    const auto& gang = job.task_groups(0).gang();
+    bool succeeded = false, failed = false, must_succeed = false;
+    for (const auto& [id, attempt] : ledger.attempts) {
+        if (!attempt.alloc || attempt.job_id != job.id()) continue;
+        failed |= (attempt.slot == slot || !gang.empty()) && attempt.has_failed_process();
+        if (attempt.slot != slot) continue;
+        succeeded |=
+            attempt.succeeded() && (job.stop() || release_of(attempt.alloc->job()) == release_of(job));
+        must_succeed |= !attempt.unreachable && ledger.success_binds(attempt);
+    }
+    const bool follows_leader =
+        !gang.empty() && job.gangs(0).completion() == "leader" && (index > 0 || range.group() != "g");
+    const auto& status = range.status();
+    const bool agrees = status == model::kRunSucceeded
+                            ? succeeded || follows_leader
+                            : !must_succeed && (status != model::kRunFailed || failed);
+    ledger.check("outcomes match what ran", agrees, slot + " is " + status);
+}
+
+}  // namespace drover::server::sim::generated
