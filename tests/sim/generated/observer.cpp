@@ -19,16 +19,21 @@ int64_t plain_service_memory(const model::Job& job) {
     return plain ? resources.memory_mb() + int64_t{10} * group.tasks_size() : 0;
 }
 
-// An allocation can turn unhealthy after the deployment has succeeded.
 void check_deployment(Ledger& ledger, const State& state, const model::Job& job) {
     const auto deployment = state.latest_deployment("default", job.id());
     if (!deployment || deployment->status() != model::kDeploymentSuccessful ||
-        job.type() != model::kJobTypeService)
+        job.type() != model::kJobTypeService || deployment->job_version() != job.version())
         return;
-    for (const auto& [name, group] : deployment->task_groups())
-        ledger.check("a successful deployment has run",
-                     group.placed_allocs() == 0 || group.healthy_allocs() + group.unhealthy_allocs() > 0,
-                     job.id());
+    const bool has_run = std::ranges::any_of(ledger.attempts, [&](const auto& entry) {
+        const auto& attempt = entry.second;
+        return attempt.job_id == job.id() && !attempt.processes.empty() &&
+               release_of(attempt.alloc->job()) == release_of(job);
+    });
+    for (const auto& [name, group] : deployment->task_groups())  // an operator can declare health by hand
+        ledger.check(
+            "a successful deployment has run",
+            has_run || group.placed_allocs() == 0 || group.healthy_allocs() + group.unhealthy_allocs() > 0,
+            job.id());
 }
 
 }  // namespace
