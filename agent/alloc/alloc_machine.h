@@ -95,6 +95,7 @@ struct Updated {
 struct ServerContact {};  // first server response since the agent started
 struct ServersSilent {    // repeated while heartbeats get no response
     int64_t for_ns = 0;
+    int64_t received_at_ns = 0;  // of the allocation
 };
 struct Acknowledged {  // a server has stored this status
     std::string client_status;

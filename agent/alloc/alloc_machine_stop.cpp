@@ -24,6 +24,8 @@ void AllocMachine::request_stop(model::EndCause cause) {
 void AllocMachine::on(const alloc_event::ServersSilent& silent) {
     const int64_t limit = spec_.stop_on_client_after_ns;
     if (limit == 0 || silent.for_ns < limit || phase_ > Phase::Live || stopping() || spec_.stop) return;
+    // After an outage, new work can arrive before the next heartbeat is answered.
+    if (const int64_t age = now_ns_ - silent.received_at_ns; age >= 0 && age < limit) return;
     request_stop(model::END_DISCONNECTED);
     if (phase_ == Phase::Setup && stopped_before_start()) actions_.emplace_back(alloc_action::CancelHooks{});
     if (phase_ == Phase::Live) forbid_starts();

@@ -63,7 +63,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void force_update(std::shared_ptr<const model::Allocation> alloc);  // whatever its index
     model::Allocation current() const;  // alloc(), with its present client status and task states
     void server_contact() { input(alloc_event::ServerContact{}); }
-    void servers_silent(int64_t for_ns) { input(alloc_event::ServersSilent{for_ns}); }
+    void servers_silent(int64_t for_ns) { input(alloc_event::ServersSilent{for_ns, received_at_ns_}); }
     void acknowledged(const std::string& client_status) { input(alloc_event::Acknowledged{client_status}); }
     // Ends every task, then removes directory, FIFOs and records; destroyed() is called at the end.
     void destroy();

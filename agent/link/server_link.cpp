@@ -162,12 +162,6 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         after(silence_timer, ttl + kSecond, &Impl::tell_silence);
     }
 
-    // New work shows that the servers are back. It must not be stopped while the next heartbeat backs off.
-    void resume_heartbeats() {
-        if (beat_timer.cancel() > 0) beat();
-        after(silence_timer, 2 * kSecond, &Impl::tell_silence);
-    }
-
     void tell_silence() {
         if (callbacks.silent && mono_now() > answer_due) callbacks.silent(mono_now() - answer_due);
         after(silence_timer, kSecond, &Impl::tell_silence);
@@ -275,7 +269,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         watch_backoff.reset();
         index = seen;
         listed = std::move(list);
-        if (!allocs.empty() && registered && !complaints.empty()) resume_heartbeats();
+        // New work shows that the servers are back, so the next heartbeat need not back off.
+        if (!allocs.empty() && registered && !complaints.empty() && beat_timer.cancel() > 0) beat();
         callbacks.apply(listed, std::move(allocs));
         if (!std::exchange(applied, true)) flush();  // what was held back until the servers' view was known
         watch();

@@ -355,8 +355,9 @@ void TaskMachine::decide() {
     const auto requested = stop_request(record_);
     const bool failure = record_.restart_counts();  // the task then starts when the policy says so
     request(StopRequest::None);
+    // It has done its work before a pause or a restart took effect.
     const bool finished =
-        succeeded() && !spec_.restart.on_success && paused();  // before the pause took effect
+        succeeded() && !spec_.restart.on_success && (paused() || requested == StopRequest::Restart);
     if (requested != StopRequest::None && !failure && !finished && !start_forbidden_) {
         const bool retry_start = record_.start_failed();
         if (shutting_down_) record_.set_awaits_server(true);

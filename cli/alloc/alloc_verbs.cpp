@@ -132,7 +132,8 @@ std::vector<Command> alloc_commands() {
                    kVerbose,
                    {"force", kBool,
                     "Skip shutdown delays and poststop tasks, and do not wait for a driver that cannot "
-                    "remove a task. Also applies if the allocation is already stopping."},
+                    "remove a task or for a node that is unreachable. Also applies if the allocation is "
+                    "already stopping."},
                    {"no-shutdown-delay", kBool, "Ignore the shutdown_delay of the group and its tasks."}},
          .args = one_argument("<alloc-id>"),
          .run = alloc_stop},

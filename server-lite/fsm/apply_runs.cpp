@@ -115,7 +115,8 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
     const auto run = run_of(w.state(), *before, w.summary(id));
     auto controls = w.summary(id)->controls();
     auto retried = retried_indexes(*before, run, command);
-    if (before->stop())  // its other indexes must not start either
+    const bool skipped = run.status() == model::kRunSkipped && stores_results(w.state());
+    if (before->stop() || skipped)  // its other indexes must not start either
         for (const auto& [group, indexes] : unsuccessful_indexes(run))
             edit_index_list(*(*controls.mutable_groups())[group].mutable_cancelled(), indexes, true);
     for (const auto& [group, indexes] : retried)

@@ -55,6 +55,12 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
                 found->second.push_back(record);
         });
     for (const auto& [index, all] : attempts) {
+        // A late report does not revise an index that was cancelled while it waited to be requeued.
+        const auto controls = known->controls().groups().find(index.first);
+        if (controls != known->controls().groups().end() &&
+            !results.at(index.first, index.second).outcome().empty() &&
+            std::ranges::binary_search(controls->second.cancelled(), index.second))
+            continue;
         results.decide(job, all);
         if (!is_complete(results.at(index.first, index.second).outcome())) continue;
         // A waiting replacement learns of its stop together with the end that it waits for.

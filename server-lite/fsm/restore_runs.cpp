@@ -94,6 +94,16 @@ bool record_holds(const model::Run& record, const model::Job& job, const RunResu
            (!record.counts().empty() || record.status() != model::kRunCancelled);
 }
 
+// The snapshot may still want to reschedule failures whose later attempts have been garbage-collected.
+void close_collected_failures(StateWriter& w, const State& previous, const model::Job& job) {
+    for (const auto& record : w.state().job_allocs(job.namespace_(), job.id()))
+        if (record->brief.client_status == model::kAllocClientFailed && !record->brief.server_terminal &&
+            !previous.alloc(record->brief.id))
+            change_alloc(w, record, [&](model::Allocation& alloc) {
+                mark_stopped(w, alloc, model::STOP_INDEX_FINISHED);
+            });
+}
+
 // `record` is the snapshot's record of the run, or null if it had not ended.
 void carry_over_run(StateWriter& w, const State& previous, const model::Job& job, RowPtr<Runs> record) {
     const JobId id = {job.namespace_(), job.id()};
@@ -107,7 +117,10 @@ void carry_over_run(StateWriter& w, const State& previous, const model::Job& job
                 : own.group(group.name());
     const RunResults merged(std::move(progress));
     w.put_results(id, merged);
-    if (later.record && record_holds(*later.record, job, merged)) record = later.record;
+    if (later.record && record_holds(*later.record, job, merged)) {
+        if (!record) close_collected_failures(w, previous, job);
+        record = later.record;
+    }
     if (record) w.put_outcome(id, record->status());
 
     // The job's newest record must be that of its current run.

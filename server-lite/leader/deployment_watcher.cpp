@@ -24,8 +24,10 @@ bool group_done(const State& state, const model::Deployment& deployment, const s
     const auto allocs = state.job_allocs(deployment.namespace_(), deployment.job_id());
     return std::none_of(allocs.begin(), allocs.end(), [&](const AllocPtr& record) {
         const auto& alloc = *record->alloc;
+        const bool awaits_replacement = alloc.client_status() == model::kAllocClientFailed &&
+                                        !model::server_terminal(alloc) && alloc.next_allocation().empty();
         return alloc.deployment_id() == deployment.id() && alloc.task_group() == name &&
-               !model::terminal(alloc) && !alloc.deployment_status().healthy();
+               (!model::terminal(alloc) || awaits_replacement) && !alloc.deployment_status().healthy();
     });
 }
 

@@ -313,7 +313,11 @@ class GangRecovery {
         for (const auto& member : members_) {
             const bool unplaced = member.phase == GangMember::Unplaced;
             if (!all && !unplaced && !member.missing() && !member.wish) continue;
-            PlaceWish wish{member.name, member.group, unplaced ? nullptr : member.record, std::nullopt};
+            // A corrected version of a service takes over the sticky disks of its failed members.
+            const bool inherits =
+                !unplaced || (member.record && work_.job->type() == model::kJobTypeService &&
+                              member.record->brief.stop_reason == model::STOP_GANG_FAILED);
+            PlaceWish wish{member.name, member.group, inherits ? member.record : nullptr, std::nullopt};
             wish.reschedule = member.phase == GangMember::Failed;
             if (holds(member))
                 wish.stop = stop_of(member.record, member.missing() ? model::STOP_RESCHEDULED

@@ -102,6 +102,8 @@ bool expects_replacement(const State& state, const AllocRecord& record) {
     const auto job = state.job(record.brief.ns, record.brief.job_id);
     if (!job || job->stop()) return false;
     if (model::runs_to_completion(job->type()) && job->status() == model::kJobStatusDead) return false;
+    if (record.brief.stop_reason == model::STOP_GANG_FAILED && job->type() == model::kJobTypeService)
+        return record.alloc->next_allocation().empty();
     if (record.brief.server_terminal) return lacks_successor(*record.alloc);
     return record.brief.client_status == model::kAllocClientFailed && record.alloc->next_allocation().empty();
 }

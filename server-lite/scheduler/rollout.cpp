@@ -86,7 +86,12 @@ const model::DeploymentState* Rollout::part_of(const std::string& group) const {
 bool Rollout::judges(const model::Allocation& alloc) const {
     if (!deployment_ || alloc.deployment_id() != deployment_->id() || alloc.deployment_status().healthy())
         return false;
-    return failed() || (active() && !alloc.desired_transition().reschedule());
+    // No verdict follows if its client stopped it, or if it failed just as it joined the deployment.
+    const auto* group = model::find_group(*job_, alloc.task_group());
+    const bool gets_verdict = alloc.deployment_status().has_healthy() ||
+                              alloc.end_cause() == model::END_NONE ||
+                              (group && group->update().health_check() == "manual");
+    return failed() || (active() && gets_verdict && !alloc.desired_transition().reschedule());
 }
 
 bool Rollout::tries(const model::Allocation& alloc) const {

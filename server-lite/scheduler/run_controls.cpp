@@ -41,9 +41,18 @@ bool close_ended_run(const Work& work, Reconciled& wanted) {
 }
 
 void drop_requeues(const Work& work, Reconciled& wanted) {
+    // One that had already failed when it was interrupted still gets its reschedule attempts.
+    const auto has_attempt = [&](const PlaceWish& wish) {
+        return wish.previous && wish.previous->brief.end_cause == model::END_FAILED &&
+               !model::allows_requeue(*wish.group) &&
+               !model::recovers_together(*work.job, wish.group->name()) &&
+               is_interrupted(work.state, *work.job, *wish.previous) &&
+               reschedule_time(*wish.previous->alloc, *wish.group, work.now);
+    };
+    for (auto& wish : wanted.place) wish.reschedule = wish.reschedule || has_attempt(wish);
     std::erase_if(wanted.place, [&](const PlaceWish& wish) {
         if (model::allows_requeue(*wish.group) || model::recovers_together(*work.job, wish.group->name()) ||
-            !wish.previous || !is_interrupted(work.state, *work.job, *wish.previous))
+            !wish.previous || !is_interrupted(work.state, *work.job, *wish.previous) || has_attempt(wish))
             return false;
         uncount_placement(wanted, wish);
         return true;

@@ -11,6 +11,7 @@
 #include "server-lite/scheduler/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/run_results.h"
 
 namespace drover::server::detail {
@@ -208,9 +209,16 @@ bool has_finished(const Work& work, const RunResults& results, const model::Task
     const auto& outcome = results.at(group.name(), results.index_of_node(group.name(), node_id)).outcome();
     if (outcome.empty())
         return previous && !model::allows_requeue(group) && is_interrupted(work.state, *work.job, *previous);
-    // After a device failure, there is no other node to turn to.
-    return !is_requeued(outcome, group) ||
-           (previous && !previous->brief.server_terminal && model::ended_by_interruption(*previous->alloc));
+    return !is_requeued(outcome, group) || (previous && rules_out_its_node(*previous));
+}
+
+// A failure frees capacity, which wakes the job's blocked evaluation. That one waits for other nodes. If it
+// replaced the failed allocation, a broken job would crash in a loop without any delay.
+bool failed_while_blocked(const Work& work, const AllocPtr& previous) {
+    return previous && work.eval.triggered_by() == model::kTriggerQueuedAllocs &&
+           !previous->brief.server_terminal && previous->brief.end_cause == model::END_FAILED &&
+           previous->brief.modify_index > work.eval.create_index() &&
+           work.job->job_modify_index() <= work.eval.create_index();
 }
 
 // True when nothing is left to do for the group. Adds what is to be updated where it is.
@@ -247,7 +255,8 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
     for (const auto& node : target_nodes(work, placers, rollout, fallback, group)) {
         if (served.contains(node->id()) || rollout.awaits_turn()) continue;
         const auto previous = ended[node->id()];
-        if (sysbatch && (run_ended || has_finished(work, results, group, node->id(), previous))) {
+        if (sysbatch ? run_ended || has_finished(work, results, group, node->id(), previous)
+                     : failed_while_blocked(work, previous)) {
             desired.set_ignore(desired.ignore() + 1);
             continue;
         }

@@ -2,6 +2,7 @@
 #include "server-lite/state/attempts.h"
 
 #include "model/endings.h"
+#include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
 
@@ -49,6 +50,11 @@ std::string_view attempt_outcome(const AllocRecord& record) {
 bool is_duplicate(const AllocRecord& record) {
     return record.brief.stop_reason == model::STOP_DUPLICATE ||
            record.brief.stop_reason == model::STOP_INDEX_FINISHED;
+}
+
+bool rules_out_its_node(const AllocRecord& record) {
+    return record.job->type() == model::kJobTypeSysBatch && !record.brief.server_terminal &&
+           model::ended_by_interruption(*record.alloc);
 }
 
 bool is_irreplaceable(const AllocRecord& record) {

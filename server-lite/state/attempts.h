@@ -12,6 +12,9 @@ bool timed_out(const AllocRecord& record);
 std::string_view attempt_outcome(const AllocRecord& record);
 // Returns true if the allocation was stopped in favour of another one of its index.
 bool is_duplicate(const AllocRecord& record);
+// Returns true if a sysbatch allocation ended because of a fault on its node, such as a failed device. Its
+// index has no other node to turn to.
+bool rules_out_its_node(const AllocRecord& record);
 // Returns true if the allocation's group has `disconnect.replace = false`.
 bool is_irreplaceable(const AllocRecord& record);
 // Returns true if such an allocation was stopped before its node was known to be unreachable. Only its

@@ -73,9 +73,12 @@ std::vector<KeptOnNode> offered_disks(const State& state, const model::Job& job,
                                       const AllocRecord* previous) {
     if (!state.last_restore) return {};
     // An allocation is lost if its node was still missing when the wait ended.
-    if (previous && !model::ended_since_snapshot(previous->brief.stop_reason) &&
-        previous->brief.client_status != model::kAllocClientLost)
-        return {};
+    const auto is_outdated = [&](const auto& brief) {
+        return model::ended_since_snapshot(brief.stop_reason) ||
+               brief.client_status == model::kAllocClientLost ||
+               (brief.server_terminal && brief.alloc_modify_index <= state.restored);
+    };
+    if (previous && !is_outdated(previous->brief)) return {};
     auto disks = kept_allocs(state, job, name);
     std::erase_if(disks, [&](const KeptOnNode& one) {
         return !one.alloc->sticky_data() ||

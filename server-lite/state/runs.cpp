@@ -23,6 +23,7 @@ struct RunSlot {
     AllocPtr latest;
     int64_t attempts = 0;
     bool active = false;  // one of its allocations has not ended
+    bool returned = false;  // one that was lost is back, and is stopping
     std::string_view status;
     std::optional<int64_t> exit_code;
     std::string node_name;
@@ -41,6 +42,12 @@ double requested_gpus(const model::TaskGroup& group) {
                 gpus += static_cast<double>(device.has_count() ? device.count() : 1);
         }
     return gpus;
+}
+
+bool was_lost(const AllocRecord& record) {
+    if (!record.brief.server_terminal) return false;
+    const auto& states = record.alloc->alloc_states();
+    return !states.empty() && states.rbegin()->value() == model::kAllocClientLost;
 }
 
 class RunBuilder {
@@ -91,7 +98,7 @@ class RunBuilder {
             if (index < 0 || index >= std::ssize(slots)) return;
             auto& slot = slots[static_cast<size_t>(index)];
             ++slot.attempts;
-            slot.active = slot.active || !brief.client_terminal;
+            if (!brief.client_terminal) (was_lost(*record) ? slot.returned : slot.active) = true;
             if (current && !is_duplicate(*record) &&
                 (!slot.latest || slot.latest->brief.create_index < brief.create_index))
                 slot.latest = record;
@@ -120,13 +127,16 @@ class RunBuilder {
         const auto& result = results_.at(group.name(), index);
         const bool stored = summary_.has_progress(), over = slot.latest && slot.latest->brief.client_terminal;
         std::string_view outcome = result.outcome();
-        if (outcome.empty() && over && (!stored || ended_)) outcome = attempt_outcome(*slot.latest);
+        slot.status = idle_status(group, index);
+        const bool cancelled = slot.status == model::kRunCancelled;
+        if (outcome.empty() && over && (!stored || (ended_ && !cancelled)))
+            outcome = attempt_outcome(*slot.latest);
         if (stored) slot.attempts = result.attempts();
         if (slot.latest) describe_attempt(group, outcome, slot);
         if (result.has_exit_code() || outcome == model::kRunSucceeded) slot.exit_code = result.exit_code();
-        slot.status = idle_status(group, index);
         if (outcome.empty()) {
-            if (!options_.purged && (stored ? slot.active : slot.latest && !over))
+            const bool active = slot.active || (slot.returned && !cancelled);
+            if (!options_.purged && (stored ? active : slot.latest && !over))
                 slot.status = model::kRunRunning;
         } else if (!awaited_another_attempt(slot, group, outcome)) {
             slot.status = outcome;
@@ -150,6 +160,7 @@ class RunBuilder {
                                  std::string_view outcome) const {
         const bool cancelled = slot.status == model::kRunCancelled, requeued = is_requeued(outcome, group);
         if (!requeued && (outcome != model::kRunFailed || !slot.latest)) return false;
+        if (summary_.has_progress() && slot.latest && rules_out_its_node(*slot.latest)) return false;
         if (cancelled) return requeued || !slot.latest->alloc->followup_eval_id().empty();
         if (ended_) return false;
         if (!options_.is_rescheduled || !slot.latest ||
@@ -188,11 +199,15 @@ class RunBuilder {
         }
     }
 
-    static std::string_view gang_cause(const model::GangPolicy& policy,
-                                       const std::vector<RunSlot*>& members) {
+    std::string_view gang_cause(const model::GangPolicy& policy, const std::vector<RunSlot*>& members) const {
         if (policy.completion() == model::kCompletionLeader &&
             members.front()->status == model::kRunSucceeded)
             return model::kRunSucceeded;
+        // The limit can pass while all placed members have succeeded, and the others wait for capacity.
+        for (const auto* member : members)
+            if (summary_.has_progress() && member->latest &&
+                member->latest->brief.stop_reason == model::STOP_GANG_TIMED_OUT)
+                return model::kRunTimedOut;
         for (const auto cause : {model::kRunTimedOut, model::kRunPreempted, model::kRunInterrupted})
             if (std::ranges::count(members, cause, &RunSlot::status) > 0) return cause;
         return {};

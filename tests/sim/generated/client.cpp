@@ -170,7 +170,7 @@ void Client::heartbeat() {
 void Client::watch_silence() {
     if (const int64_t silent = world.mono_now() - memory_.response_due; silent > kSecond) {
         mark_fault();
-        for (const auto& [id, runner] : runners) runner->input(agent::alloc_event::ServersSilent{silent});
+        for (const auto& [id, runner] : runners) runner->servers_silent(silent);
     }
     after(kSecond, [this] { watch_silence(); });
 }

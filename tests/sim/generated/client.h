@@ -26,6 +26,7 @@ class Runner : public std::enable_shared_from_this<Runner> {
     void update(const AllocationPtr& alloc);
     void input(const agent::AllocInput& event);
     void input(const std::string& task, const agent::TaskInput& event);
+    void servers_silent(int64_t for_ns) { input(agent::alloc_event::ServersSilent{for_ns, received_at_}); }
     void deliver_exits();
     void write_status(model::Allocation& out) const;
     std::vector<agent::TaskView> views() const;

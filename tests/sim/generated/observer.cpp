@@ -71,8 +71,9 @@ void Observer::observe_allocs(const State& state) {
         attempt.node_failed |= attempt.unreachable;
         attempt.released |= attempt.unreachable && alloc.desired_transition().migrate() &&
                             (!before || !before->brief.server_terminal);
-        attempt.stop_allowed |= (alloc.desired_transition().migrate() && !before) ||
-                                alloc.desired_status() == model::kAllocDesiredEvict;
+        const auto node = state.node(alloc.node_id());
+        const bool drained = alloc.desired_transition().migrate() || (node && node->has_drain_strategy());
+        attempt.stop_allowed |= (drained && !before) || alloc.desired_status() == model::kAllocDesiredEvict;
         if (record->brief.client_terminal && status != model::kAllocClientLost && attempt.reported_at == 0)
             attempt.reported_at = alloc.modify_time();
         if (!before && last_) check_priority(state, *record);
@@ -115,6 +116,8 @@ void Observer::observe_run(const State& state, const model::Job& job) {
     request.set_job_id(job.id());
     const auto response = cluster_.servers->call_sync<cluster::RunGetResponse>("Runs.Get", request);
     if (!response || !response->has_run()) return;
+    if (const auto now = cluster_.state(); now->index != state.index)
+        observe_allocs(*now);  // the call takes time
     const auto& run = response->run();
     const auto& intent = ledger.intents[job.id()];
     // Returns true for a new outcome.
@@ -134,8 +137,11 @@ void Observer::observe_run(const State& state, const model::Job& job) {
         for (int64_t index = range.first(); index <= range.last() && (run.ended() || !run.gang()); ++index) {
             const auto name = fmt::format("{}.{}[{}]", job.id(), range.group(), index);
             const auto reopened = [&](uint64_t since) {
-                return run.gang() ? intent.reopen.granted_after(since)
-                                  : intent.reopen.granted_after(since, range.group(), index);
+                // Retrying some indexes of a skipped run cancels the others.
+                const bool left_out =
+                    outcomes_[name].status == model::kRunSkipped && range.status() == model::kRunCancelled;
+                return run.gang() || left_out ? intent.reopen.granted_after(since)
+                                              : intent.reopen.granted_after(since, range.group(), index);
             };
             if (track(name, range.status(), reopened) && (!per_node || !range.node_name().empty()))
                 check_index(

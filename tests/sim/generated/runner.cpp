@@ -42,6 +42,7 @@ void Runner::begin(const StoredAlloc* stored) {
 }
 
 void Runner::update(const AllocationPtr& alloc) {
+    attempt.node_failed |= !alloc->alloc_states().empty();  // the observer may not have seen that yet
     attempt.alloc = alloc;
     attempt.stop_known = model::server_terminal(*alloc);
     for (auto& [name, task] : tasks_)

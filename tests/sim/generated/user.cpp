@@ -75,8 +75,8 @@ void User::allow_update(const model::Job& before, const model::Job& after) {
     if (changes_tasks || after.stop() || avoided_node(before) != avoided_node(after)) intent.stop.grant(at);
     if (starts || outcome == "skipped") intent.reopen.grant(at);
     if (starts || !outcome.empty()) intent.held_since.clear();
-    if (intent.concurrency_max > 0)
-        intent.concurrency_max = std::max(intent.concurrency_max, after.task_groups(0).max_concurrent());
+    intent.concurrency_max = std::max({intent.concurrency_max, before.task_groups(0).max_concurrent(),
+                                       after.task_groups(0).max_concurrent()});
     if (after.stop() ||
         (model::runs_on_every_node(before.type()) && avoided_node(before) != avoided_node(after)))
         intent.discard.grant(at);
@@ -89,6 +89,10 @@ void User::allow_update(const model::Job& before, const model::Job& after) {
         if (count != group.count())
             for (auto* permits : {&intent.repeat, &intent.reopen, &intent.stop, &intent.discard})
                 permits->grant(at, std::min(count, group.count()), INT64_MAX, group.name());
+        // After a failed update, any index can be the one that is scaled away.
+        if (const auto deployment = cluster_.state()->latest_deployment("default", before.id());
+            count < group.count() && deployment && deployment->status() == model::kDeploymentFailed)
+            intent.discard.grant(at, 0, INT64_MAX, group.name());
         release_unreachable([&](const Attempt& one) {
             return one.job_id == before.id() && (after.stop() || one.index >= count);
         });
