@@ -213,6 +213,10 @@ std::optional<int64_t> BodyDecoder::duration(const hcl::Value& value, const hcl:
     if (!number)
         unsuitable("a duration is required: a string such as \"30s\", or a whole number of nanoseconds",
                    range);
+    else if (*number > 0 && *number < kMillisecond)
+        diagnostics_.warning("Duration without a unit",
+                             fmt::format("{0} means {0} nanoseconds. For seconds, write \"{0}s\".", *number),
+                             range);
     return number;
 }
 

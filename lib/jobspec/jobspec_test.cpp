@@ -78,6 +78,19 @@ TEST(Jobspec, LineEndsOfAFileAreNoPartOfItsTexts) {
     });
 }
 
+TEST(Jobspec, WarnsOfADurationThatLacksItsUnit) {
+    const auto warnings = [](const std::string& value) {
+        JobSource source;
+        source.text = "job \"j\" {\ngroup \"g\" {\nshutdown_delay = " + value + "\n}\n}";
+        model::Job job;
+        const auto diagnostics = parse_job(source, job);
+        EXPECT_FALSE(diagnostics.has_errors());
+        return diagnostics.text();
+    };
+    EXPECT_NE(warnings("30").find("write \"30s\""), std::string::npos);
+    for (const char* intended : {"0", "\"30ns\"", "5000000000"}) EXPECT_EQ(warnings(intended), "");
+}
+
 TEST(Jobspec, EqualsARecordedParse) {
     JobSource source;
     source.text = R"(
