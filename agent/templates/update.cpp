@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "agent/common/failpoint.h"
+#include "agent/templates/env_file.h"
 #include "agent/templates/vault_source.h"
 #include "base/uuid.h"
 #include "crypto/digest.h"
@@ -97,19 +98,17 @@ class FileUpdater {
         result_.event.disk_full = true;
     }
 
-    // Handles a render or write error, which normally fails the task. The existing file is kept instead if it
-    // dates from before an agent restart, or if some of the template's data is currently unavailable.
+    // Handles a render or write error. It fails the task only if there is no good file to keep.
     void fail(const std::string& error) {
         const bool incomplete = std::ranges::any_of(output_.read, [](const auto& entry) {
             return entry.second.state == DependencyData::State::Unknown;
         });
-        if (!update_.inherited && !(incomplete && has_digests())) {
+        if (!update_.inherited && !(has_digests() && (incomplete || !update_.force))) {
             result_.event.error = error;
             return;
         }
         result_.event.missing = {block_.dest_path()};
-        if (!incomplete)
-            result_.warning = fmt::format("Keeping the existing {}: {}", block_.dest_path(), error);
+        if (!incomplete) result_.kept_because = error;
     }
 
     Status write() {
@@ -118,6 +117,9 @@ class FileUpdater {
         auto before = has_digests() ? stored_.digests().at(index()) : client::TemplateDigests();
         if (before.input() == digests.input() && !update_.force) return {};
         const bool changed = before.output() != digests.output();
+        // The restart that follows would fail on a malformed file.
+        if (changed && block_.envvars() && has_digests())
+            if (const auto parsed = read_env_file(output_.text); !parsed) return parsed.error();
         if (changed || before.input().empty() || update_.force) {
             // Clear the stored hash of the template's input data before writing the file. Otherwise, if the
             // agent crashed after the write and the data changed back, the hash would match and the wrong

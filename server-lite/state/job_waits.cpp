@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "model/status.h"
+#include "model/template_errors.h"
 #include "model/template_restart.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/drains.h"
@@ -171,6 +172,28 @@ OptionalWait held_template_change(const State& state, const model::Job& job, con
     return {};
 }
 
+OptionalWait failing_template(const State& state, const model::Job& job) {
+    OptionalWait longest;
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        const auto* group = record->brief.terminal() || !record->job
+                                ? nullptr
+                                : model::find_group(*record->job, record->alloc.task_group());
+        if (!group || !has_templates(*group) ||
+            record->alloc.bytes().find(model::kTemplateFailing) == std::string::npos)
+            return;
+        for (const auto& [name, task] : record->alloc->task_states()) {
+            if (task.state() == model::kTaskStateDead) continue;
+            for (const auto& [path, event] : model::failing_templates(task))
+                keep_longest(longest, make_wait("template-failing",
+                                                fmt::format("A template of task {:?} fails, so new "
+                                                            "allocations cannot start. Correct its data. {}",
+                                                            name, event->display_message()),
+                                                event->time(), record->alloc->id()));
+        }
+    });
+    return longest;
+}
+
 // Reports a drain that has moved none of a service's allocations for a minute.
 OptionalWait stalled_drain(const State& state, const model::Job& job, int64_t now) {
     if (job.type() != model::kJobTypeService) return {};
@@ -222,6 +245,7 @@ std::vector<model::JobWait> job_waits(const State& state, const model::Job& job,
     for (const auto& group : job.task_groups())
         keep_longest(held, held_template_change(state, job, group, now));
     if (held) waits.push_back(std::move(*held));
+    if (auto wait = failing_template(state, job)) waits.push_back(std::move(*wait));
     if (auto wait = stalled_drain(state, job, now)) waits.push_back(std::move(*wait));
     if (auto wait = skipped_launches(state, job)) waits.push_back(std::move(*wait));
     if (auto wait = longest_task_wait(state, job, now)) waits.push_back(std::move(*wait));

@@ -69,6 +69,21 @@ class Waits(unittest.TestCase):
         submit(TemplateDeadline=0)
         self.wait_tasks("api", ("pending", 2), ("pending", 2))
 
+    def test_a_malformed_value_stops_no_task(self) -> None:
+        parser = reader("json", "true")
+        parser["Templates"][0]["EmbeddedTmpl"] = (
+            '{{ with nomadVar "nomad/jobs/json" }}{{ parseJSON .value.Value }}{{ end }}')
+        self.set_value("json", '"A=1"')
+        self.server.run_job(job("json", [parser], count=2))
+        self.wait_tasks("json", ("running", 0), ("running", 0))
+        for value, error in (('"A=2",', "parseJSON"), ('"no assignment"', "line 1")):
+            self.set_value("json", value)
+            wait_for(error, lambda: error in self.server.cli("health", ok=False).stdout)
+            self.assert_reported("json", "template-failing", "Keeping the existing local/env")
+        self.set_value("json", '"A=3"')
+        self.wait_tasks("json", ("running", 1), ("running", 1))
+        self.assertNotIn("Keeping the existing", self.server.cli("job", "status", "json").stdout)
+
     def test_skipped_launches_are_reported(self) -> None:
         self.server.run_job(job("backup", [reader("backup", "true")], "batch")
                             | {"Periodic": {"Specs": ["* * * * * * *"], "ProhibitOverlap": True}})

@@ -15,6 +15,7 @@
 #include "agent/templates/update.h"
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/template_errors.h"
 #include "model/template_restart.h"
 #include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
@@ -168,6 +169,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         watch_event::Running event{.recovered = recovered};
         for (const auto& [which, time] : pending()) event.pending.insert(which);
         step(event);
+        // A task keeps only its latest events, and a restart adds several.
+        for (const auto& [which, error] : std::map(errors_)) report_error(which, error);
         if (recovered && is_restart_due()) perform(watch_action::Restart{});
     }
     void exited() override { step(watch_event::Ended{}); }
@@ -246,8 +249,23 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
                     if (!updated.warning.empty() &&
                         std::exchange(self.warned_, updated.warning) != updated.warning)
                         self.perform(watch_action::EmitEvent{updated.warning});
+                    if (!updated.kept_because.empty() ||
+                        (updated.event.missing.empty() && updated.event.error.empty()))
+                        self.report_error(updated.event.which, updated.kept_because);
                     self.step(updated.event);
                 });
+    }
+    // Reports that a template keeps its last good file or, without an error, that it no longer does.
+    void report_error(size_t which, const std::string& error) {
+        const auto& path = blocks_[static_cast<int>(which)].dest_path();
+        const bool reported = model::failing_templates(control_.record().state()).contains(path);
+        if (std::exchange(errors_[which], error) == error && reported != error.empty()) return;
+        auto event = events::about_template(
+            unix_now(), error.empty() ? path + " renders again"
+                                      : fmt::format("Keeping the existing {}: {}", path, error));
+        (*event.mutable_details())[error.empty() ? model::kTemplateRecovered : model::kTemplateFailing] =
+            path;
+        control_.emit_event(std::move(event));
     }
 
     void perform(const watch_action::Follow& action) {
@@ -433,6 +451,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     std::set<size_t> inherited_;
     bool force_ = false, environment_lost_ = false;
     std::string warned_;
+    std::map<size_t, std::string> errors_;  // of each template's latest rendering
     std::shared_ptr<void> token_listener_;
     boost::asio::steady_timer timer_;
     boost::asio::steady_timer permit_timer_;

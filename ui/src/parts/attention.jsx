@@ -13,6 +13,7 @@ const KINDS = {
   'job-blocked': 'Job blocked',
   'run-failed': 'Last run failed',
   'task-waiting': 'Task waiting',
+  'template-failing': 'Template fails',
   'template-held': 'Template change held',
   'drain-waiting': 'Drain waiting',
   'launch-skipped': 'Launch skipped',
