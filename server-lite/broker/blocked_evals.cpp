@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/blocked_evals.h"
 
+#include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/scheduler/quota_headroom.h"
@@ -109,6 +110,23 @@ bool BlockedEvals::has_room() const {
 
 void BlockedEvals::release() {
     release_if([this](const model::Evaluation& eval) { return has_room_for(eval); });
+}
+
+bool BlockedEvals::release_above(int64_t priority, int64_t mono_ns) {
+    constexpr int64_t kEarlyReleasesPerSecond = 3;
+    const auto goes_first = [&](const model::Evaluation& eval) {
+        return eval.priority() > priority && has_room_for(eval);
+    };
+    {
+        const std::lock_guard lock(mutex_);
+        if (mono_ns >= early_releases_until_) early_releases_ = 0;
+        if (!look_ || early_releases_ == kEarlyReleasesPerSecond ||
+            std::ranges::none_of(blocked_, [&](const auto& kept) { return goes_first(*kept.second); }))
+            return false;
+        if (early_releases_++ == 0) early_releases_until_ = mono_ns + kSecond;
+    }
+    release_if(goes_first);
+    return true;
 }
 
 void BlockedEvals::unblock_max_plans() {

@@ -32,6 +32,10 @@ class BlockedEvals {
     void unblock_quota(const std::string& quota, uint64_t index);
     bool has_room() const;  // for something that release() would release
     void release();
+    // Releases the evaluations of a higher priority for which capacity has been freed since their last
+    // attempt, and returns true if there are any. It does so only a few times a second, so that lower
+    // priorities cannot starve.
+    bool release_above(int64_t priority, int64_t mono_ns);
     // Everything that gave up after too many refused plans: tried again now and then.
     void unblock_max_plans();
     void release_if(const std::function<bool(const model::Evaluation&)>& wanted);
@@ -61,6 +65,7 @@ class BlockedEvals {
     // looked at.
     mutable bool look_ = false;
     std::vector<EvalPtr> duplicates_;
+    int64_t early_releases_ = 0, early_releases_until_ = 0;  // by release_above(), in the current second
 };
 
 }  // namespace drover::server

@@ -65,6 +65,22 @@ TEST_F(Broker, OffersFreedCapacityToOnePriorityAtATime) {
     EXPECT_EQ(take(), "low");
 }
 
+TEST(EarlyRelease, FavoursHigherPrioritiesOnlyAFewTimesASecond) {
+    BlockedEvals blocked([](const std::vector<EvalPtr>&) {}, nullptr);
+    blocked.set_enabled(true);
+    const auto overtakes = [&](int64_t priority, int64_t now) {
+        blocked.block(eval("high", "a", 80));
+        return blocked.release_above(priority, now);
+    };
+    EXPECT_FALSE(overtakes(50, 0));
+    blocked.unblock("class", 5);
+    EXPECT_FALSE(overtakes(80, 0));
+    for (int i = 0; i < 3; ++i) EXPECT_TRUE(overtakes(50, i));
+    EXPECT_EQ(blocked.size(), 0u);
+    EXPECT_FALSE(overtakes(50, 3));
+    EXPECT_TRUE(overtakes(50, kSecond));
+}
+
 // Else they would always be first, and what is new would wait as long as something ends now and then.
 TEST_F(Broker, PutsWhatWaitedForRoomBehindWhatCameSinceItWasLookedAt) {
     model::Evaluation waited = *eval("waited", "a", 50, 1);

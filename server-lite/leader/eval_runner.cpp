@@ -33,6 +33,10 @@ void EvalRunner::run(const EvalBroker::Delivery& delivery, const Planner& planne
 void EvalRunner::process(const EvalBroker::Delivery& delivery, const Planner& planner) {
     auto& broker = evaluations_.broker;
     const auto& id = delivery.eval->id();
+    // A job that stops frees its nodes one after the other, while the blocked jobs are already being retried.
+    if (delivery.eval->status() == model::kEvalStatusBlocked &&
+        evaluations_.blocked.release_above(delivery.eval->priority(), replica_.runtime.mono_now()))
+        return broker.release(id, delivery.token, evaluations_.now());
     const int attempts = attempts_max(delivery.eval->type());
     bool refused = false;
     const auto job = replica_.store.snapshot()->job(delivery.eval->namespace_(), delivery.eval->job_id());
