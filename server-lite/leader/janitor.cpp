@@ -34,6 +34,7 @@ bool disk_awaits_successor(const AllocRecord& record, const JobPtr& job, int64_t
         return false;
     const auto* group = model::find_group(*job, record.alloc.task_group());
     if (!group || !(group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate())) return false;
+    if (record.brief.stop_reason == model::STOP_GANG_FAILED) return record.alloc->next_allocation().empty();
     return record.brief.server_terminal ? lacks_successor(*record.alloc) : !record.brief.over;
 }
 
