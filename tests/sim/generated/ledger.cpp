@@ -87,6 +87,7 @@ Attempt& Ledger::attempt(const model::Allocation& alloc, const model::Job& job) 
     if (!one.id.empty()) return one;
     one.id = alloc.id();
     one.job_id = job.id();
+    one.previous = alloc.previous_allocation();
     one.node = alloc.node_name();
     one.slot = model::runs_on_every_node(job.type()) ? alloc.name() + "@" + one.node : alloc.name();
     one.index = model::alloc_index(alloc.name());
@@ -205,6 +206,10 @@ void Ledger::check_disk(const Attempt& attempt) {
     const auto* last = std::exchange(last_started_[attempt.slot], &attempt);
     const auto& disk = attempt.group().ephemeral_disk();
     if (!last || !(disk.sticky() || disk.migrate()) || attempt.canary || last->canary) return;
+    // A promoted canary has displaced the data, even if it never started.
+    for (auto at = attempts.find(attempt.previous); at != attempts.end() && &at->second != last;
+         at = attempts.find(at->second.previous))
+        if (at->second.canary) return;
     const auto& intent = intents[attempt.job_id];
     if (intent.discard.cover(*last) || intent.reopen.cover(*last) || last->released || last->runs()) return;
     if (last->node != attempt.node && (!disk.migrate() || last->node_failed)) return;

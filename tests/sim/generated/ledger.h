@@ -23,7 +23,7 @@ struct Process {
 
 // One allocation.
 struct Attempt {
-    std::string id, job_id, node;
+    std::string id, job_id, node, previous;
     std::string slot;  // the allocation's name and, in system and sysbatch jobs, its node
     int64_t index = 0;
     uint64_t first_version = 0;  // JobModifyIndex

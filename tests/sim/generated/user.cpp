@@ -92,7 +92,8 @@ void User::allow_update(const model::Job& before, const model::Job& after) {
         // After a failed update, any index can be the one that is scaled away.
         if (const auto deployment = cluster_.state()->latest_deployment("default", before.id());
             count < group.count() && deployment && deployment->status() == model::kDeploymentFailed)
-            intent.discard.grant(at, 0, INT64_MAX, group.name());
+            for (auto* permits : {&intent.stop, &intent.discard})
+                permits->grant(at, 0, INT64_MAX, group.name());
         release_unreachable([&](const Attempt& one) {
             return one.job_id == before.id() && (after.stop() || one.index >= count);
         });
