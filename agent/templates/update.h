@@ -27,7 +27,7 @@ struct TemplateUpdate {
 };
 struct TemplateUpdated {
     watch_event::Rendered event;
-    std::string warning;  // if not empty, shown to the user as a task event
+    std::string warning;       // if not empty, shown to the user as a task event
     std::string kept_because;  // the error, if the last good file was kept
 };
 

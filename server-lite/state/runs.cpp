@@ -22,7 +22,7 @@ namespace {
 struct RunSlot {
     AllocPtr latest;
     int64_t attempts = 0;
-    bool active = false;  // one of its allocations has not ended
+    bool active = false;    // one of its allocations has not ended
     bool returned = false;  // one that was lost is back, and is stopping
     std::string_view status;
     std::optional<int64_t> exit_code;
