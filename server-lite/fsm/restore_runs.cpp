@@ -96,12 +96,15 @@ bool record_holds(const model::Run& record, const model::Job& job, const RunResu
 
 // The snapshot may still want to reschedule failures whose later attempts have been garbage-collected.
 void close_collected_failures(StateWriter& w, const State& previous, const model::Job& job) {
-    for (const auto& record : w.state().job_allocs(job.namespace_(), job.id()))
-        if (record->brief.client_status == model::kAllocClientFailed && !record->brief.server_terminal &&
-            !previous.alloc(record->brief.id))
-            change_alloc(w, record, [&](model::Allocation& alloc) {
-                mark_stopped(w, alloc, model::STOP_INDEX_FINISHED);
-            });
+    for (const auto& record : w.state().job_allocs(job.namespace_(), job.id())) {
+        if (record->brief.client_status != model::kAllocClientFailed || record->brief.server_terminal)
+            continue;
+        // An earlier restore may have brought it back.
+        const auto known = previous.alloc(record->brief.id);
+        if (known && known->brief.stop_reason != model::STOP_INDEX_FINISHED) continue;
+        change_alloc(w, record,
+                     [&](model::Allocation& alloc) { mark_stopped(w, alloc, model::STOP_INDEX_FINISHED); });
+    }
 }
 
 // `record` is the snapshot's record of the run, or null if it had not ended.
