@@ -10,14 +10,17 @@ namespace {
 void add_alloc(const AllocRecord* before, const AllocRecord* after, const State& state, Effects& out) {
     const auto& alloc = after ? after->brief : before->brief;
     if (after && !alloc.deployment_id.empty()) out.deployments.emplace(alloc.deployment_id);
-    const bool freed = before && holds_resources(*before) && !(after && holds_resources(*after));
+    // A lower priority frees its resources for the jobs that can now preempt it.
+    const bool demoted =
+        before && after && before->job && after->job && after->job->priority() < before->job->priority();
+    const bool freed = before && holds_resources(*before) && (demoted || !(after && holds_resources(*after)));
     // Count the node as changed for a new allocation too, because the node may have started draining since
     // the plan was made.
     if (!before || freed) out.nodes.emplace(alloc.node_id);
     const auto ceased = [&](bool (*is)(const AllocRecord&)) {
         return before && is(*before) && !(after && is(*after));
     };
-    if (ceased(takes_quota) || ceased(is_stopping))
+    if (demoted || ceased(takes_quota) || ceased(is_stopping))
         if (const auto of = state.namespaces.get(alloc.ns); of && !of->quota().empty())
             out.freed_quotas.insert(of->quota());
     if (!freed) return;
