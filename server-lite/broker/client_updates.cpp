@@ -9,6 +9,7 @@
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/replica/replica.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/rollout.h"
 
 namespace drover::server {
 namespace {
@@ -23,9 +24,21 @@ bool may_end_gang(const model::Job& job, const AllocRecord& record, const model:
             model::gang_policy(job, group->gang()).completion() == model::kCompletionLeader);
 }
 
+// Returns true if the report shows that an earlier version works, which a failed or paused deployment can
+// then use.
+bool proves_fallback(const State& state, const AllocRecord& record, const model::Allocation& update) {
+    if (!update.deployment_status().healthy() || record.brief.healthy.has_value() ||
+        record.brief.deployment_id.empty())
+        return false;
+    const auto latest = state.latest_deployment(record.brief.ns, record.brief.job_id);
+    const auto job = latest && is_held(*latest) ? state.job(record.brief.ns, record.brief.job_id) : nullptr;
+    return job && is_of_version(*latest, *job) && !is_of_version(*latest, *record.job);
+}
+
 // Why the report calls for an evaluation of the allocation's job; empty: there is nothing to repair.
 std::string_view trigger_of(const State& state, const AllocRecord& record, const model::Allocation& update,
                             int64_t now) {
+    if (proves_fallback(state, record, update)) return model::kTriggerDeploymentWatcher;
     const auto& known = record.brief;
     const bool is_back = known.client_status == model::kAllocClientUnknown;
     const bool fails = update.client_status() == model::kAllocClientFailed &&
