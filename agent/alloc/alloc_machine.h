@@ -261,6 +261,7 @@ class AllocMachine {
     // Defined in alloc_machine_restart.cpp.
     void restart(const alloc_event::Restart& request);
     void advance_restart();
+    bool delays_restart(const std::string& name, bool counts) const;
     bool restarting(const TaskView& task) const;
     void renew_hooks();
     void update_stage();
@@ -298,7 +299,8 @@ class AllocMachine {
     bool hurried_ = false;
     std::optional<Shutdown> shutdown_;
     ChecksView checks_;
-    int64_t watched_since_ns_ = 0;  // when health tracking began
+    int64_t restart_delay_began_ns_ = 0;  // of the group's shutdown_delay
+    int64_t watched_since_ns_ = 0;        // when health tracking began
     // When to retry the failed step of the Stuck or Removing phase. It is 0 while an attempt is in progress.
     int64_t retry_at_ns_ = 0;
     int64_t stop_retries_ = 0;

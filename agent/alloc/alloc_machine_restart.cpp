@@ -22,15 +22,25 @@ void AllocMachine::restart(const alloc_event::Restart& request) {
                std::find(tasks.begin(), tasks.end(), task.name) != tasks.end();
     });
     if (all) notify_hooks(Stage::BeforeKill);
-    if (tasks.size() == 1)
+    if (tasks.size() == 1 && !delays_restart(tasks[0], request.counts))
         return send(tasks[0], task_event::Restart{request.reason, request.dead_too, request.counts});
-    if (!record_.restart().tasks().empty()) return;
     auto& order = *record_.mutable_restart();
-    order.set_reason(request.reason);
-    order.set_dead_too(request.dead_too);
-    order.set_counts(request.counts);
-    order.mutable_tasks()->Assign(tasks.begin(), tasks.end());
+    if (order.tasks().empty()) {
+        order.set_reason(request.reason);
+        order.set_dead_too(request.dead_too);
+        order.set_counts(request.counts);
+        restart_delay_began_ns_ = 0;
+    }
+    for (const auto& task : tasks_)
+        if (std::ranges::count(tasks, task.name) > 0 && !restarting(task)) order.add_tasks(task.name);
     persist();
+}
+
+// Returns true if the group's services are deregistered for its shutdown_delay before the task restarts.
+bool AllocMachine::delays_restart(const std::string& name, bool counts) const {
+    const auto task = std::ranges::find(tasks_, name, &TaskView::name);
+    return spec_.shutdown_delay_ns > 0 && !counts && hooks_ == Hooks::Ready && task != tasks_.end() &&
+           task->role == TaskRole::Main && task->running;
 }
 
 // Restarts the listed tasks in shutdown order: each batch waits until the previous one has exited.
@@ -39,6 +49,10 @@ void AllocMachine::advance_restart() {
     std::set<std::string> left(order.tasks().begin(), order.tasks().end());
     if (left.empty()) return;
     if (wanted() != Wanted::Run) left.clear();
+    if (std::ranges::any_of(left, [&](const auto& name) { return delays_restart(name, order.counts()); })) {
+        notify_hooks(Stage::BeforeKill);
+        if (!shutdown_delay_is_over(restart_delay_began_ns_)) return;
+    }
     auto seen = tasks_;
     for (auto& task : seen) {
         if (task.dead && left.erase(task.name) != 0 && order.dead_too())

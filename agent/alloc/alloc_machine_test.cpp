@@ -238,6 +238,16 @@ TEST(AllocMachine, TheShutdownDelaySurvivesAnAgentRestart) {
     EXPECT_EQ(h.evaluate(), "web: kill now");
 }
 
+TEST(AllocMachine, ARestartWaitsForTheGroupsShutdownDelay) {
+    Harness h;
+    h.spec.shutdown_delay_ns = 5 * kSecond;
+    h.run();
+    EXPECT_EQ(h.step(Restart{{"web"}, "a template"}),
+              "hooks before-kill, persist, web: Waiting for shutdown_delay of 5s before killing the task.");
+    EXPECT_EQ(h.evaluate(), "report, timer 5s");
+    EXPECT_EQ(h.after(5 * kSecond), "web: restart, persist");
+}
+
 TEST(AllocMachine, MaxRunDurationCountsFromTheFirstStartAndIsNoFailure) {
     Harness h;
     h.spec.max_run_duration_ns = kMinute;

@@ -72,6 +72,9 @@ void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, 
             deps_.tasks, strand_, alloc_, name, [this] { evaluate_soon(); },
             [this](Done done) { check_hooks(std::move(done)); });
         runner->set_deadline_source([this] { return machine_.deadline(unix_now()); });
+        runner->set_restart_handler([this, name](const std::string& reason) {
+            input(alloc_event::Restart{{name}, reason});
+        });
         const auto record = stored.find(name);
         const auto orphan = orphans.find(name);
         const auto known = alloc_->task_states().find(name);  // by the servers: our state file was lost

@@ -117,7 +117,9 @@ void TaskRunner::emit_event(model::TaskEvent event) {
 }
 
 void TaskRunner::restart(const std::string& reason, bool counts) {
-    if (machine_->record().phase() == client::RUNNING) input(task_event::Restart{reason, false, counts});
+    if (machine_->record().phase() != client::RUNNING) return;
+    if (restart_ && !counts) return restart_(reason);
+    input(task_event::Restart{reason, false, counts});
 }
 
 void TaskRunner::fail(model::TaskEvent why) {

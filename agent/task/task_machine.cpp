@@ -79,7 +79,9 @@ void TaskMachine::begin_setup() {
     record_.set_unrecoverable(false);
     record_.set_start_failed(false);
     // After a reboot or a shutdown, wait for a server: the allocation may have been replaced meanwhile.
-    if ((of_earlier_boot() || record_.awaits_server()) && !server_contacted_ && !record_.interrupted())
+    // With stop_on_client_after, the same holds after any restart of the agent.
+    if ((of_earlier_boot() || record_.awaits_server() || spec_.stops_when_cut_off) && !server_contacted_ &&
+        !record_.interrupted())
         return;
     record_.set_awaits_server(false);
     record_.set_boot_id(spec_.boot_id);

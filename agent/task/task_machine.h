@@ -47,6 +47,7 @@ struct TaskSpec {
     bool requeue = true;      // if false, the task fails when a shutdown or a reboot interrupts it
 
     std::function<std::string(std::string_view)> redact = {};  // removes secrets; may be null
+    bool stops_when_cut_off = false;                           // the group has stop_on_client_after
 };
 
 // The entry of TaskRecord.hooks that identifies the last stop warning which the task was sent.

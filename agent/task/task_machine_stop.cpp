@@ -118,7 +118,8 @@ void TaskMachine::begin_stop() {
     enter(client::STOPPING);
     stop_attempts_ = 0;
     if (first && record_.kill()) show(events::killing(tick_.now_ns, "", spec_.kill_timeout_ns));
-    const bool delay = spec_.shutdown_delay_ns > 0;
+    // A task that is restarted for a failed check gets no requests anyway.
+    const bool delay = spec_.shutdown_delay_ns > 0 && (record_.kill() || !record_.restart_counts());
     record_.set_stop_delayed(!delay || record_.no_shutdown_delay());
     if (delay && first) {
         show(record_.no_shutdown_delay()

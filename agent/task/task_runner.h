@@ -69,6 +69,10 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void set_network(std::optional<sdk::NetworkIsolation> network) { network_ = std::move(network); }
     // `deadline` returns the Unix time at which the allocation's time limit ends, or 0.
     void set_deadline_source(std::function<int64_t()> deadline) { deadline_ = std::move(deadline); }
+    // `restart` gets the restarts that hooks request, so that the group's shutdown_delay applies to them.
+    void set_restart_handler(std::function<void(const std::string& reason)> restart) {
+        restart_ = std::move(restart);
+    }
     void input(const TaskInput& event);
     void update(std::shared_ptr<const model::Allocation> alloc);  // in place; also before begin_*()
 
@@ -200,6 +204,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     std::function<void()> changed_;
     StartCheck start_check_;
     std::function<int64_t()> deadline_;
+    std::function<void(const std::string&)> restart_;
     std::unique_ptr<TaskMachine> machine_;
 
     std::deque<TaskAction> queue_;

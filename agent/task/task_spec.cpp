@@ -48,6 +48,8 @@ TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& 
     spec.shutdown_delay_ns = task.shutdown_delay();
     spec.kill_signal = task.kill_signal();
     spec.requeue = model::allows_requeue(group) || task.lifecycle().hook() == model::kLifecyclePoststop;
+    spec.stops_when_cut_off =
+        group.disconnect().stop_on_client_after() > 0 && task.lifecycle().hook() != model::kLifecyclePoststop;
     return spec;
 }
 
