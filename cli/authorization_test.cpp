@@ -49,11 +49,11 @@ std::string methods_table() {
     std::map<std::string, std::string> rows;
     const auto& pool = *google::protobuf::DescriptorPool::generated_pool();
     for (const char* name :
-         {"cluster",    "access",          "dispatch",     "identities",  "login",   "namespaces",
-          "node_pools", "operator",        "regions",      "replication", "restart", "rollouts",
-          "root_keys",  "scaling",         "job_versions", "volumes",     "search",  "job_statuses",
-          "node_evals", "node_identities", "enrollment",   "scheduling",  "workers", "admission",
-          "queue",      "health",          "accounting",   "migration",   "restore"}) {
+         {"cluster",    "access",     "dispatch",        "identities",  "login",      "namespaces",
+          "node_pools", "operator",   "regions",         "replication", "restart",    "rollouts",
+          "root_keys",  "scaling",    "job_versions",    "volumes",     "search",     "job_statuses",
+          "node_evals", "drain_plan", "node_identities", "enrollment",  "scheduling", "workers",
+          "admission",  "queue",      "health",          "accounting",  "migration",  "restore"}) {
         const auto* file = pool.FindFileByName(fmt::format("proto/cluster/{}.proto", name));
         for (int s = 0; s < file->service_count(); ++s)
             for (int m = 0; m < file->service(s)->method_count(); ++m) {

@@ -37,6 +37,14 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations: {summary: "Nodes that are down: {{ $value }}. See `drover node status`."}
+  - alert: DroverProblem
+    expr: max by (severity, kind, namespace, subject) (nomad_nomad_problems{severity!="critical"}) > 0
+    for: 15m
+    annotations: {summary: "{{ $labels.subject }}: {{ $labels.kind }}. See `drover health`."}
+  - alert: DroverCriticalProblem
+    expr: max by (severity, namespace, subject) (nomad_nomad_problems{severity="critical"}) > 0
+    for: 1m
+    annotations: {summary: "{{ $labels.subject }} is down or has failed. See `drover health`."}
   - alert: DroverJobWaits
     expr: max by (namespace, exported_job, task_group) (nomad_nomad_job_summary_queued) > 0
     for: 15m

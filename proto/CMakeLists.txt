@@ -69,6 +69,7 @@ drover_protos(TARGET drover_proto
     proto/cluster/admission.proto
     proto/cluster/csi.proto
     proto/cluster/dispatch.proto
+    proto/cluster/drain_plan.proto
     proto/cluster/enrollment.proto
     proto/cluster/health.proto
     proto/cluster/home.proto

@@ -52,6 +52,7 @@ inline constexpr std::pair<std::string_view, std::string_view> kMetricHelp[] = {
     {"nomad.client.", "Time to handle this request from a client, in milliseconds."},
     {"nomad.heartbeat.", "Nodes whose heartbeats the leader tracks."},
     {"nomad.job.", "Time to handle this job request, in milliseconds."},
+    {"nomad.problems", "Problems of this kind that `drover health` lists for the subject."},
     {"nomad.job_status.", "Jobs with this status."},
     {"nomad.job_summary.", "Allocations of a task group with this status."},
     {"nomad.nodes", "Nodes by status."},

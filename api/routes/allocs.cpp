@@ -3,6 +3,7 @@
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "model/resources.h"
+#include "proto/cluster/restart.pb.h"
 
 namespace drover::api {
 namespace {
@@ -40,6 +41,10 @@ constexpr Route kAllocRoutes[] = {
          .param("no_shutdown_delay")
          .param("reschedule")
          .param("force")},
+    {"PUT", "/v1/allocation/*/restart-turn",
+     rpc<cluster::RestartTurnRequest>("Restarts.Request").path("alloc_id")},
+    {"GET", "/v1/allocation/*/restart-turn",
+     rpc<cluster::RestartProgressRequest>("Restarts.Progress").path("alloc_id").returns("progress")},
     {"GET", "/v1/allocation/*", get_alloc},
 };
 

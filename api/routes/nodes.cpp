@@ -7,6 +7,7 @@
 #include "model/resources.h"
 #include "model/status.h"
 #include "proto/cluster/access.pb.h"
+#include "proto/cluster/drain_plan.pb.h"
 #include "proto/cluster/node_evals.pb.h"
 #include "proto/cluster/node_identities.pb.h"
 #include "proto/cluster/node_pools.pb.h"
@@ -179,6 +180,8 @@ constexpr Route kNodeRoutes[] = {
     {"PUT", "/v1/node/pool/*", put_pool},
     {"DELETE", "/v1/node/pool/*", remove_acl("NodePools.Delete")},
     {"GET", "/v1/node/*/allocations", node_allocations},
+    {"GET", "/v1/node/*/drain-plan",
+     rpc<cluster::DrainPlanRequest>("Drains.Plan").path("id").returns("plan")},
     {"PUT", "/v1/node/*/drain",
      rpc<cluster::NodeUpdateDrainRequest>("Node.UpdateDrain").body().path("node_id")},
     {"PUT", "/v1/node/*/eligibility", eligibility},

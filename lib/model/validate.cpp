@@ -193,8 +193,9 @@ void check_dependencies(const Job& job, Findings& findings) {
                      kDependenciesMax);
         return;
     }
-    if (!job.dependencies().empty() && !runs_to_completion(job.type()))
-        findings.add("a {} job cannot have dependencies: expected type batch or sysbatch", job.type());
+    if (!job.dependencies().empty() && job.type() == kJobTypeSystem)
+        findings.add("a {} job cannot have dependencies: expected type service, batch or sysbatch",
+                     job.type());
     std::set<std::string_view> seen;
     for (const auto& dependency : job.dependencies()) {
         const auto& id = dependency.job_id();

@@ -5,6 +5,7 @@
 #include "server-lite/broker/fair_share.h"
 #include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/forecast.h"
+#include "server-lite/scheduler/job_blockers.h"
 #include "server-lite/state/accounting.h"
 #include "server-lite/state/dependencies.h"
 
@@ -12,8 +13,6 @@ namespace drover::server {
 namespace {
 
 constexpr int kReportedJobsMax = 10'000;
-// A report makes at most this many forecasts, and fewer if they would visit more nodes than this in total.
-constexpr size_t kReportForecastsMax = 100, kReportNodeVisitsMax = 20'000;
 
 model::QueuedJob queued_job(const model::Job& job, std::string reason, std::string description) {
     model::QueuedJob out;
@@ -28,37 +27,10 @@ model::QueuedJob queued_job(const model::Job& job, std::string reason, std::stri
     return out;
 }
 
-model::QueuedJob queued_job(const model::Job& job, const model::Evaluation& eval,
-                            const model::Forecast& forecast) {
-    const auto quota = quota_forecast(eval);
-    if (quota.outcome() != model::Forecast::UNKNOWN && forecast.outcome() != model::Forecast::NEVER_FITS)
-        return queued_job(job, quota.outcome() == model::Forecast::QUOTA ? "quota" : "never-fits",
-                          quota.description());
-    switch (forecast.outcome()) {
-        case model::Forecast::NEVER_FITS:
-            return queued_job(job, "never-fits", forecast.description());
-        case model::Forecast::QUOTA:
-            return queued_job(job, "quota", forecast.description());
-        case model::Forecast::SERVICES:
-            return queued_job(job, "services", "service or system jobs hold the capacity that it needs");
-        case model::Forecast::LAPSED:
-            return queued_job(job, "capacity",
-                              "its reservation has lapsed, because work within a quota's guarantee keeps "
-                              "taking the capacity that it needs");
-        default:
-            return queued_job(job, "capacity",
-                              forecast.estimated() ? "waiting for jobs that have no max_run_duration"
-                                                   : "waiting for other jobs to end");
-    }
-}
-
 class QueueReport {
  public:
     QueueReport(const StatePtr& state, const QueueFilter& filter, int64_t now)
-        : state_(state),
-          filter_(filter),
-          now_(now),
-          forecasts_left_(std::min(kReportForecastsMax, kReportNodeVisitsMax / (state->nodes.size() + 1))) {}
+        : state_(state), filter_(filter), now_(now), forecasts_left_(forecasts_per_report(*state)) {}
 
     cluster::QueueStatus run(const std::vector<BatchQueue::Entry>& entries) {
         out_.set_order(uses_fair_share(*state_) ? "fair-share" : "fifo");
@@ -114,7 +86,8 @@ class QueueReport {
 
     void add_blocked(const model::Job& job, const BatchQueue::Entry& entry) {
         const auto forecast = forecast_for(job, entry);
-        auto row = queued_job(job, *entry.eval, forecast);
+        const auto reason = queue_reason(*entry.eval, forecast);
+        auto row = queued_job(job, reason.kind, reason.description);
         row.set_waiting_since(entry.since);
         row.set_aged(entry.age_level > 0);
         for (const auto& [group, metric] : entry.eval->failed_tg_allocs())

@@ -29,11 +29,13 @@ drover_server_module(
     job/limit_raise_check.cpp
     job/nomad_defaults.cpp
     job/queue_endpoint.cpp
+    job/restart_endpoint.cpp
     job/run_endpoint.cpp
     job/run_notes.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp
     node/client_allocs.cpp
+    node/drain_plan_endpoint.cpp
     node/enrollment_endpoint.cpp
     node/node_admission.cpp
     node/node_claim.cpp

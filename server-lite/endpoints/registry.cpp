@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/endpoints/registry.h"
 
+#include "server-lite/endpoints/health/problem_metrics.h"
 #include "server-lite/endpoints/health/server_reporter.h"
 #include "server-lite/rpc/endpoints.h"
 
@@ -10,20 +11,22 @@ namespace drover::server {
 void register_accounting_endpoints(Endpoints&);
 void register_acl_endpoints(Endpoints&);
 void register_admission_endpoints(Endpoints&);
-void register_alloc_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
+void register_alloc_endpoints(Endpoints&);
 void register_capabilities_endpoints(Endpoints&);
-void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&);
+void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&,
+                                const ProblemMetrics&);
 void register_csi_controller_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
 void register_csi_endpoints(Endpoints&);
 void register_csi_node_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
 void register_deployment_endpoints(Endpoints&);
 void register_dispatch_endpoints(Endpoints&);
+void register_drain_plan_endpoints(Endpoints&);
 void register_enrollment_endpoints(Endpoints&, const Keyring&, const Membership&, const DutyRef<CaManager>&,
                                    const DutyRef<MachineManager>&);
 void register_eval_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_event_endpoints(Endpoints&);
 void register_federation_endpoints(Endpoints&, const Membership&);
-void register_health_endpoints(Endpoints&, ServerReporter&, const DutyRef<Leader>&);
+ProblemMetrics register_health_endpoints(Endpoints&, ServerReporter&, const DutyRef<Leader>&);
 void register_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
 void register_job_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_job_list_endpoints(Endpoints&);
@@ -43,6 +46,7 @@ void register_operator_endpoints(Endpoints&, const Membership&, const DutyRef<He
 void register_pool_endpoints(Endpoints&);
 void register_queue_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_replication_endpoints(Endpoints&);
+void register_restart_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
 void register_restore_endpoints(Endpoints&);
 void register_run_endpoints(Endpoints&);
 void register_scaling_endpoints(Endpoints&);
@@ -59,21 +63,22 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_accounting_endpoints(e);
     register_acl_endpoints(e);
     register_admission_endpoints(e);
-    register_alloc_endpoints(e, duty(&Leader::restarts));
+    register_alloc_endpoints(e);
     register_capabilities_endpoints(e);
-    register_cluster_endpoints(e, deps.membership, deps.metrics, deps.leader);
     register_csi_controller_endpoints(e, duty(&Leader::csi_calls));
     register_csi_endpoints(e);
     register_csi_node_endpoints(e, duty(&Leader::csi_calls));
     register_deployment_endpoints(e);
     register_dispatch_endpoints(e);
+    register_drain_plan_endpoints(e);
     register_enrollment_endpoints(e, deps.keyring, deps.membership, duty(&Leader::ca),
                                   duty(&Leader::machines));
     register_eval_endpoints(e, duty(&Leader::evaluations));
     register_event_endpoints(e);
     register_federation_endpoints(e, deps.membership);
     auto& reporter = e.own<ServerReporter>(e.replica(), deps.metrics);
-    register_health_endpoints(e, reporter, deps.leader);
+    const auto problem_metrics = register_health_endpoints(e, reporter, deps.leader);
+    register_cluster_endpoints(e, deps.membership, deps.metrics, deps.leader, problem_metrics);
     register_identity_endpoints(e, duty(&Leader::signer));
     register_job_endpoints(e, duty(&Leader::evaluations));
     register_job_list_endpoints(e);
@@ -91,6 +96,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_pool_endpoints(e);
     register_queue_endpoints(e, duty(&Leader::evaluations));
     register_replication_endpoints(e);
+    register_restart_endpoints(e, duty(&Leader::restarts));
     register_restore_endpoints(e);
     register_run_endpoints(e);
     register_scaling_endpoints(e);

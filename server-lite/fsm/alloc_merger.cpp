@@ -29,6 +29,26 @@ bool counts_for_job(const model::Job& job, const model::Allocation& alloc) {
     return !model::terminal(alloc) || (model::runs_to_completion(job.type()) && ended_by_itself(alloc));
 }
 
+// Returns true if an allocation of a version that the snapshot lacks keeps serving until a deployment
+// replaces it.
+bool rolls_back_in_steps(const State& state, const model::Job& job, const model::Job& runs,
+                         const model::Allocation& seen) {
+    const auto* group = model::find_group(job, seen.task_group());
+    const auto deployment = state.latest_deployment(job.namespace_(), job.id());
+    return stores_results(state) && !model::runs_to_completion(job.type()) && !model::terminal(seen) &&
+           runs.create_index() == job.create_index() && runs.job_modify_index() > job.job_modify_index() &&
+           group && group->update().max_parallel() > 0 && group->gang().empty() &&
+           (!deployment ||
+            (deployment->status() == model::kDeploymentSuccessful && !deployment->is_multiregion()));
+}
+
+// Returns true if the allocation is stopping. Its replacement must wait for it, and it may yet succeed.
+bool is_handing_over(const State& state, const model::Job& job, const model::Job& runs,
+                     const model::Allocation& seen) {
+    return stores_results(state) && model::server_terminal(seen) && !model::client_terminal(seen) &&
+           model::is_interruption(seen.stop_reason()) && runs.job_modify_index() == job.job_modify_index();
+}
+
 // Returns true if batch work was given up with its node, had in fact succeeded, and has no replacement yet.
 bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen) {
     return record.brief.client_status == model::kAllocClientLost && record.alloc->next_allocation().empty() &&
@@ -37,7 +57,7 @@ bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen)
 
 }  // namespace
 
-void AllocMerger::merge(const model::Node& node, model::HeldAllocation held) {
+void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, const JobPtr& runs) {
     if (!stores_results(w_.state())) held.mutable_alloc()->clear_end_cause();
     const auto& seen = held.alloc();
     if (seen.node_id() != node.id() || seen.create_index() == 0) return;
@@ -55,6 +75,9 @@ void AllocMerger::merge(const model::Node& node, model::HeldAllocation held) {
     if (job->stop() || !in_pool(*job, node) || seen.deployment_status().canary()) return;
     if (const auto version = adoptable_version(held))
         adopt(node, seen, version);
+    else if (runs && (rolls_back_in_steps(w_.state(), *job, *runs, seen) ||
+                      is_handing_over(w_.state(), *job, *runs, seen)))
+        adopt(node, seen, runs);
     else
         end_predecessors(*job, seen);
 }
@@ -80,6 +103,10 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
             alloc.set_end_cause(seen.end_cause());
             *alloc.mutable_task_states() = seen.task_states();
             if (source_ == Source::Servers) *alloc.mutable_alloc_states() = seen.alloc_states();
+            if (source_ == Source::Servers && stores_results(w_.state()) &&
+                seen.desired_transition().has_template_restart_time())
+                alloc.mutable_desired_transition()->set_template_restart_time(
+                    seen.desired_transition().template_restart_time());
             if (seen.deployment_id() != alloc.deployment_id() || !seen.deployment_status().has_healthy())
                 return;
             alloc.mutable_deployment_status()->set_healthy(seen.deployment_status().healthy());
@@ -110,7 +137,10 @@ JobPtr AllocMerger::adoptable_version(const model::HeldAllocation& held) const {
 void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, const JobPtr& version) {
     const auto& state = w_.state();
     const uint64_t created = std::min(seen.create_index(), state.restored - 1);
-    auto& slot = slot_of(*version, seen);
+    const bool stopping = model::server_terminal(seen) && !model::client_terminal(seen) &&
+                          source_ == Source::Servers && stores_results(state);
+    std::vector<std::string> no_slot;  // its replacement takes the place
+    auto& slot = stopping && !seen.next_allocation().empty() ? no_slot : slot_of(*version, seen);
     for (const auto& id : slot) {
         // The newer allocation keeps the place, unless it is repeating finished work.
         const auto rival = state.alloc(id);
@@ -130,10 +160,13 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
     alloc.clear_job();
     alloc.clear_handover();
     alloc.clear_previous_disk();
-    alloc.clear_next_allocation();
     alloc.clear_followup_eval_id();
-    alloc.clear_desired_description();
-    alloc.clear_stop_reason();
+    if (!stopping) {
+        alloc.clear_next_allocation();
+        alloc.clear_desired_description();
+        alloc.clear_stop_reason();
+        alloc.set_desired_status(std::string(model::kAllocDesiredRun));
+    }
     if (source_ == Source::Node) {  // these would let the node read other allocations and their disks
         alloc.clear_previous_allocation();
         alloc.clear_preempted_allocations();
@@ -148,14 +181,13 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
         if (given.csi_plugin().empty() ? volume && volume->node_id() != node.id() : model::terminal(seen))
             alloc.mutable_volumes()->erase(name);
     }
-    alloc.set_desired_status(std::string(model::kAllocDesiredRun));
     // Allocations are garbage-collected with their evaluation.
     alloc.set_eval_id(evaluate(*state.job(seen.namespace_(), seen.job_id())));
     alloc.set_create_index(created);
     alloc.set_modify_index(w_.index());
     alloc.set_alloc_modify_index(w_.index());
     alloc.set_modify_time(w_.time());
-    claim_volumes(w_, alloc);
+    if (!stopping || seen.next_allocation().empty()) claim_volumes(w_, alloc);
     w_.put_alloc(alloc, version);
 }
 

@@ -15,7 +15,8 @@ class AllocMerger {
 
     // Updates an allocation that the snapshot has. Adopts one that it lacks, if that runs or has finished a
     // version of its job that the snapshot has.
-    void merge(const model::Node& node, model::HeldAllocation held);
+    // `runs` is its job version, which only the servers' previous state can supply.
+    void merge(const model::Node& node, model::HeldAllocation held, const JobPtr& runs = nullptr);
     // Ends an allocation of the snapshot that has been garbage-collected since.
     void mark_collected(const AllocPtr& record);
 

@@ -309,10 +309,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kPrefetchUpdate:
             return prefetch_update(w, command.prefetch_update());
         case Command::kAllocTransition:
-            for (const auto& [id, wanted] : in_key_order(command.alloc_transition().transitions()))
-                transition(w, id, wanted);
-            put_evals(w, command.alloc_transition().evals());
-            return {};
+            return alloc_transition(w, command.alloc_transition());
         case Command::kDeploymentUpdate:
             return deployment_update(w, command.deployment_update());
         case Command::kDeploymentPromotion:

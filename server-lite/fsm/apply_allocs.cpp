@@ -4,9 +4,11 @@
 #include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/fsm/key_order.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/run_results.h"
+#include "server-lite/state/stop_budget.h"
 
 namespace drover::server {
 namespace {
@@ -237,6 +239,26 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     for (const auto& followup : plan.followups()) follow_up(w, followup);
     put_evals(w, plan.evals());
     put_evals(w, plan.final_evals());
+    return {};
+}
+
+Status alloc_transition(StateWriter& w, const cmd::AllocTransition& command) {
+    std::map<JobPtr, bool> outdated;
+    const auto is_outdated = [&](const JobPtr& job) {
+        if (!job || command.decided_at() == 0) return false;
+        if (!outdated.contains(job))
+            outdated[job] = !budget_unchanged_since(w.state(), *job, command.decided_at());
+        return outdated[job];
+    };
+    bool applied = command.decided_at() == 0;
+    for (const auto& [id, wanted] : in_key_order(command.transitions())) {
+        const auto record = w.state().alloc(id);
+        if (!record || is_outdated(w.state().job(record->brief.ns, record->brief.job_id))) continue;
+        transition(w, id, wanted);
+        applied = true;
+    }
+    if (!applied) return Error(Code::Aborted, "another allocation of the job is being stopped");
+    put_evals(w, command.evals());
     return {};
 }
 

@@ -18,6 +18,7 @@ void mark_stopped(StateWriter& w, model::Allocation& alloc, model::StopReason re
 // Sets the client status on a disconnect, loss or reconnect, and records it in the allocation's history.
 void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_view status);
 Status apply_plan(StateWriter& w, cmd::Plan& plan);
+Status alloc_transition(StateWriter& w, const cmd::AllocTransition& command);
 Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 
 // apply_volumes.cpp

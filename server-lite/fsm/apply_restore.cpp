@@ -99,7 +99,7 @@ void carry_over_nodes(StateWriter& w, AllocMerger& merger, const State& previous
         merge_volumes(w, inventory, 0);
         for (const auto& record : previous.node_allocs(id))
             if (const auto saved = state.alloc(record->brief.id); !saved || !saved->brief.client_terminal)
-                merger.merge(*found, *inventory.add_allocs() = as_held(*record));
+                merger.merge(*found, *inventory.add_allocs() = as_held(*record), record->job);
         auto node = *found;
         if (owes_inventory(state, node)) list_kept_allocs(state, inventory, node);
         w.put_node(std::move(node));

@@ -61,6 +61,11 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
             !results.at(index.first, index.second).outcome().empty() &&
             std::ranges::binary_search(controls->second.cancelled(), index.second))
             continue;
+        // Nor one of a stopped job that has been shown as cancelled while only a lost attempt was left.
+        if (job.stop() && all[0]->brief.stop_reason == model::STOP_NODE_LOST &&
+            all[0]->brief.end_cause == model::END_SUCCEEDED &&
+            std::ranges::all_of(all, [](const AllocPtr& one) { return one->brief.client_terminal; }))
+            continue;
         results.decide(job, all);
         if (!is_complete(results.at(index.first, index.second).outcome())) continue;
         // A waiting replacement learns of its stop together with the end that it waits for.

@@ -14,6 +14,13 @@ bool is_same_run(const RunResults& a, const RunResults& b, const model::TaskGrou
     return a.group(group.name()).since() == b.group(group.name()).since();
 }
 
+// The snapshot's own cancellations are not undone.
+std::set<int64_t> cancelled_indexes(const model::RunControls& controls, const std::string& group) {
+    const auto found = controls.groups().find(group);
+    if (found == controls.groups().end()) return {};
+    return {found->second.cancelled().begin(), found->second.cancelled().end()};
+}
+
 // What the previous state knows about a restored run.
 struct LaterRun {
     std::optional<RunResults> results;
@@ -50,19 +57,20 @@ LaterRun find_later_run(const State& previous, const model::Job& job, const RunR
 // start twice.
 model::RunProgress::Group merge_results(const model::Job& job, const model::TaskGroup& group,
                                         const RunResults& own, const RunResults& later,
-                                        std::string_view run_outcome) {
+                                        const model::RunControls& controls, std::string_view run_outcome) {
     const auto& name = group.name();
     model::RunProgress progress;
     *(*progress.add_groups() = own.group(name)).mutable_node_ids() = later.group(name).node_ids();
     RunResults merged(std::move(progress));
     const bool cancelled = run_outcome == model::kRunCancelled, once = !model::allows_requeue(group);
+    const auto cancelled_before = cancelled_indexes(controls, name);
     for (int index = 0; index < merged.size(job, group); ++index) {
         auto result = later.at(name, index);
         const int64_t attempts = result.attempts();
         if (cancelled && once && result.outcome().empty() && attempts > 0)
             result.set_outcome(std::string(model::kRunCancelled));
-        const bool undone =
-            result.outcome() == model::kRunCancelled && !once && (cancelled || run_outcome.empty());
+        const bool undone = result.outcome() == model::kRunCancelled && !once &&
+                            !cancelled_before.contains(index) && (cancelled || run_outcome.empty());
         const auto& saved = own.at(name, model::runs_on_every_node(job.type())
                                              ? own.index_of_node(name, later.group(name).node_ids(index))
                                              : index);
@@ -78,12 +86,15 @@ model::RunProgress::Group merge_results(const model::Job& job, const model::Task
 }
 
 // Returns true if the record describes all of the job's indexes, and none is left to run.
-bool record_holds(const model::Run& record, const model::Job& job, const RunResults& results) {
+bool record_holds(const model::Run& record, const model::Job& job, const RunResults& results,
+                  const model::RunControls& controls) {
     int64_t unrecorded = 0;
     for (const auto& [status, count] : record.counts()) unrecorded -= count;
     for (const auto& group : job.task_groups()) {
         unrecorded += results.size(job, group);
+        const auto cancelled = cancelled_indexes(controls, group.name());
         for (int64_t index = 0; index < results.size(job, group); ++index) {
+            if (cancelled.contains(index)) continue;
             const auto& outcome = results.at(group.name(), index).outcome();
             if (outcome.empty() || (record.counts().contains(std::string(model::kRunCancelled)) &&
                                     record.status() != model::kRunFailed && is_requeued(outcome, group)))
@@ -116,13 +127,20 @@ void carry_over_run(StateWriter& w, const State& previous, const model::Job& job
     for (const auto& group : job.task_groups())
         *progress.add_groups() =
             later.results && is_same_run(own, *later.results, group)
-                ? merge_results(job, group, own, *later.results, later.record ? later.record->status() : "")
+                ? merge_results(job, group, own, *later.results, w.summary(id)->controls(),
+                                later.record ? later.record->status() : "")
                 : own.group(group.name());
     const RunResults merged(std::move(progress));
     w.put_results(id, merged);
-    if (later.record && record_holds(*later.record, job, merged)) {
+    if (later.record && record_holds(*later.record, job, merged, w.summary(id)->controls())) {
         if (!record) close_collected_failures(w, previous, job);
         record = later.record;
+    } else if (record && job.stop() && std::ranges::any_of(job.task_groups(), [&](const auto& group) {
+                   return merged.count(job, group, model::kRunSucceeded) >
+                          own.count(job, group, model::kRunSucceeded);
+               })) {
+        // The run had been started again, and the snapshot's record lacks those results.
+        record = std::make_shared<const model::Run>(run_of(w.state(), job, w.summary(id)));
     }
     if (record) w.put_outcome(id, record->status());
 

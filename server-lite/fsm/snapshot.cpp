@@ -5,6 +5,7 @@
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/request_mix.h"
+#include "server-lite/state/service_replicas.h"
 
 namespace drover::server {
 namespace {
@@ -213,6 +214,7 @@ Status StateReader::put(ParsedRecord& record) {
                 QuotaUse(record.with_resources->allocated_resources()));
         if (holds_resources(alloc))
             count_requests(state_.request_mix, alloc, record.with_resources->allocated_resources(), 1);
+        index_failed_replica(state_, nullptr, &alloc);
         rows_.of<T>().push_back(std::move(record.alloc));
     } else {
         using Row = typename T::Row;

@@ -8,6 +8,7 @@
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/request_mix.h"
 #include "server-lite/state/runs.h"
+#include "server-lite/state/service_replicas.h"
 
 namespace drover::server {
 namespace {
@@ -94,10 +95,17 @@ void StateWriter::put_job(model::Job job, uint32_t versions_kept) {
     if (versions_kept == 0) return;
     uint32_t seen = 0;
     bool stable_seen = false;
+    // So does a version that runs while later ones wait for their dependencies.
+    std::set<uint64_t> running;
+    if (frozen->type() == model::kJobTypeService && !frozen->dependencies().empty())
+        for (const auto& record : s_.job_allocs(id.first, id.second))
+            if (!record->brief.server_terminal) running.insert(record->job->version());
     for (const auto& version : s_.job_versions(id.first, id.second)) {
         const bool first_stable =
             version->stable() && !std::exchange(stable_seen, stable_seen || version->stable());
-        if (++seen <= versions_kept || first_stable || version->has_version_tag()) continue;
+        if (++seen <= versions_kept || first_stable || version->has_version_tag() ||
+            running.contains(version->version()))
+            continue;
         remove<Versions>(Versions::key(*version));
         remove<Submissions>(Versions::key(*version));
     }
@@ -206,7 +214,7 @@ std::string StateWriter::job_status(const model::Job& job) const {
         return !live;
     });
     if (live) return std::string(model::kJobStatusRunning);
-    if (!stopped && !job.dependencies().empty()) {
+    if (!stopped && !job.dependencies().empty() && !(any && job.type() == model::kJobTypeService)) {
         const auto status = model::dependencies_status(summary({job.namespace_(), job.id()}));
         if (status == model::kDependencyWaiting) return std::string(model::kJobStatusPending);
         if (status == model::kDependencyUnsatisfiable) return std::string(model::kJobStatusDead);
@@ -305,6 +313,7 @@ StateWriter::OnNode& StateWriter::on_node(std::string_view node_id) {
 void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* after,
                                   const model::Allocation* given) {
     if (before && after) recount_requests(s_.request_mix, *before, *after);
+    index_failed_replica(s_, before, after);
     const auto change = [&](bool (*has)(const AllocRecord&)) {
         return static_cast<int>(after && has(*after)) - static_cast<int>(before && has(*before));
     };

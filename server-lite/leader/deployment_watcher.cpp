@@ -11,10 +11,14 @@
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/canaries.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/stop_waits.h"
 
 namespace drover::server {
 namespace {
+
+constexpr int64_t kBudgetPollNs = kSecond;
 
 // The count has those too that were healthy and then moved or were lost: their successors have yet to become
 // so.
@@ -73,8 +77,9 @@ JobPtr stable_version(const State& state, const model::Deployment& deployment) {
 // Returns true if the progress deadline counts for the group. It begins with the first placement, or before
 // that if the group has allocations to replace. A job that only waits for its first capacity must not fail.
 bool awaits_progress(const State& state, const model::Deployment& deployment, const std::string& name,
-                     const model::DeploymentState& group) {
-    if (group_done(state, deployment, name, group)) return false;
+                     const model::DeploymentState& group, int64_t now) {
+    if (group_done(state, deployment, name, group) && !update_outlook(state, deployment, name, now).refusal)
+        return false;
     if (group.require_progress_by() > 0) return true;
     if (group.progress_deadline() <= 0 || deployment.status() != model::kDeploymentRunning) return false;
     const auto job = state.job(deployment.namespace_(), deployment.job_id());
@@ -166,7 +171,8 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
             write(std::move(command), "advance deployment", deployment_id);
         }
     }
-    if (!seen.promoting && is_of_version(*deployment, *job) && promotes_itself(*state, *deployment)) {
+    if (!seen.promoting && is_of_version(*deployment, *version_to_run(*state, job)) &&
+        promotes_itself(*state, *deployment)) {
         seen.promoting = true;
         cmd::Command promote;
         auto& promotion = *promote.mutable_deployment_promotion();
@@ -175,12 +181,36 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
         write(std::move(promote), "promote canaries", deployment_id);
     }
     arm(*state, *deployment, seen);
+    if (watched_.insert(deployment_id).second)
+        term_.after(kBudgetPollNs, [this, deployment_id] { watch_budget(deployment_id); });
+}
+
+void DeploymentWatcher::watch_budget(const std::string& id) {
+    const std::lock_guard lock(mutex_);
+    const auto state = replica_.store.snapshot();
+    const auto deployment = state->deployment(id);
+    const auto job = deployment ? state->job(deployment->namespace_(), deployment->job_id()) : nullptr;
+    const auto seen = seen_.find(id);
+    if (!job || seen == seen_.end() || outdated_allocs(*state, *job).empty())
+        return static_cast<void>(watched_.erase(id));
+    term_.after(kBudgetPollNs, [this, id] { watch_budget(id); });
+    if (awaits_scheduling(*state, *job)) return;
+    // An update that fits nowhere is evaluated only once for each step.
+    std::map<std::string, int64_t> steps;
+    for (const auto& [name, group] : deployment->task_groups())
+        if (update_outlook(*state, *deployment, name, replica_.runtime.unix_now()).may_proceed)
+            steps[name] = group.placed_allocs();
+    if (std::ranges::includes(std::exchange(seen->second.offered_steps, steps), steps)) return;
+    cmd::Command command;
+    *command.mutable_deployment_update()->mutable_eval() =
+        deployment_eval(replica_.runtime, *job, *deployment);
+    write(std::move(command), "advance deployment", id);
 }
 
 void DeploymentWatcher::arm(const State& state, const model::Deployment& deployment, Seen& seen) {
     int64_t due = INT64_MAX;
     for (const auto& [name, group] : deployment.task_groups())
-        if (awaits_progress(state, deployment, name, group))
+        if (awaits_progress(state, deployment, name, group, replica_.runtime.unix_now()))
             due = std::min(due, deadline(term_, awake_.since(), deployment, group));
     if (seen.timer != 0) term_.cancel(seen.timer);
     seen.timer = 0;
@@ -198,7 +228,7 @@ void DeploymentWatcher::overdue(const std::string& id) {
         !model::deployment_active(deployment->status()) || deployment->status() == model::kDeploymentPaused)
         return;
     for (const auto& [name, group] : deployment->task_groups())
-        if (awaits_progress(*state, *deployment, name, group) &&
+        if (awaits_progress(*state, *deployment, name, group, replica_.runtime.unix_now()) &&
             deadline(term_, awake_.since(), *deployment, group) <= replica_.runtime.unix_now()) {
             found->second.failing = true;
             return fail(*state, *deployment, "Failed due to progress deadline", name);

@@ -23,12 +23,16 @@ class DeploymentWatcher final : public Duty {
 
  private:
     void overdue(const std::string& deployment_id);
+    // Evaluates the job when the stop budget allows a step. A check, a restart or time alone can free it.
+    void watch_budget(const std::string& id);
     struct Seen {
         int64_t healthy = -1;
         std::set<std::string> rescheduled;  // unhealthy allocations that may be replaced
         uint64_t timer = 0;
         bool failing = false;
         bool promoting = false;
+        std::map<std::string, int64_t>
+            offered_steps;  // by group: its placements when watch_budget() evaluated it
     };
     // `group`: whose fault it is.
     void fail(const State& state, const model::Deployment& deployment, std::string description,
@@ -40,6 +44,7 @@ class DeploymentWatcher final : public Duty {
     SuspendDetector& awake_;
     std::mutex mutex_;
     std::map<std::string, Seen> seen_;
+    std::set<std::string> watched_;  // deployments for which watch_budget() is scheduled
 };
 
 // What ends the deployment as failed and, when the group whose fault it is has auto_revert, rolls the job

@@ -7,9 +7,11 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/new_evals.h"
+#include "server-lite/scheduler/drain_plan.h"
 #include "server-lite/state/drains.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
@@ -110,37 +112,25 @@ void Drainer::look(const std::string& node_id) {
 bool Drainer::move_some(const std::string& node_id) {
     if (moving_) return true;
     const auto state = replica_.store.snapshot();  // has what was moved last
-    std::map<std::tuple<std::string, std::string, std::string>, std::vector<AllocPtr>> groups;
-    for (const auto& record : state->node_allocs(node_id)) {
-        const auto& alloc = *record->alloc;
-        if (stays_on_node(alloc) && !drains_last(*record) && !model::runs_to_completion(record->job->type()))
-            groups[{alloc.namespace_(), alloc.job_id(), alloc.task_group()}].push_back(record);
-    }
-    if (groups.empty()) return false;
+    const auto node = state->node(node_id);
+    if (!node || !node->has_drain_strategy() || drainable_allocs(*state, node_id).empty()) return false;
     cmd::Command command;
     auto& move = *command.mutable_alloc_transition();
     std::set<JobId> jobs;
-    for (auto& [name, records] : groups) {
-        // Those that are not up yet first: nobody misses them.
-        std::stable_partition(records.begin(), records.end(), [](const AllocPtr& record) {
-            return !record->alloc->deployment_status().has_healthy();
-        });
-        const int64_t most = migration_slots(*state, *records[0]->alloc);
-        for (size_t i = 0; i < records.size() && static_cast<int64_t>(i) < most; ++i) {
-            const auto& alloc = *records[i]->alloc;
-            (*move.mutable_transitions())[alloc.id()].set_migrate(true);
-            if (!jobs.insert({alloc.namespace_(), alloc.job_id()}).second) continue;
-            const auto job = state->job(alloc.namespace_(), alloc.job_id());
-            *move.add_evals() =
-                new_eval(replica_.runtime, job ? *job : *records[i]->job, model::kTriggerNodeDrain);
-            move.mutable_evals()->rbegin()->set_node_id(node_id);
-        }
+    if (stores_results(*state)) move.set_decided_at(state->index);
+    for (const auto& record : next_to_drain(*state, *node, replica_.runtime.unix_now())) {
+        const auto& alloc = *record->alloc;
+        (*move.mutable_transitions())[alloc.id()].set_migrate(true);
+        if (!jobs.insert({alloc.namespace_(), alloc.job_id()}).second) continue;
+        const auto job = state->job(alloc.namespace_(), alloc.job_id());
+        *move.add_evals() = new_eval(replica_.runtime, job ? *job : *record->job, model::kTriggerNodeDrain);
+        move.mutable_evals()->rbegin()->set_node_id(node_id);
     }
     if (move.transitions().empty()) return true;
     moving_ = true;
     term_.propose(std::move(command), [this, node_id](Result<uint64_t> index) {
         moving_ = false;
-        if (!index && index.error().code() != Code::Cancelled)
+        if (!index && index.error().code() != Code::Cancelled && index.error().code() != Code::Aborted)
             log::error("server.drain", "failed to move allocations off a draining node, trying again",
                        {{"node_id", node_id}, {"error", index.error().message()}});
     });

@@ -3,13 +3,30 @@
 
 #include "model/status.h"
 #include "model/volumes.h"
+#include "server-lite/state/service_replicas.h"
 
 namespace drover::server {
 namespace {
 
+// Batch work may have been kept off a failed replica's capacity; see scheduler/kept_capacity.cpp.
+void add_kept_capacity(const AllocRecord& failed, const State& state, Effects& out) {
+    out.nodes.emplace(failed.brief.node_id);
+    if (const auto node = state.node(failed.brief.node_id)) out.freed_classes.insert(node->computed_class());
+    if (const auto of = state.namespaces.get(failed.brief.ns); of && !of->quota().empty())
+        out.freed_quotas.insert(of->quota());
+}
+
+void add_kept_capacity(const std::string& ns, const std::string& job_id, const State& state, Effects& out) {
+    if (state.failed_replicas.empty()) return;
+    for (const auto& failed : failed_replicas(state, job_key(ns, job_id)))
+        add_kept_capacity(*failed, state, out);
+}
+
 void add_alloc(const AllocRecord* before, const AllocRecord* after, const State& state, Effects& out) {
     const auto& alloc = after ? after->brief : before->brief;
     if (after && !alloc.deployment_id.empty()) out.deployments.emplace(alloc.deployment_id);
+    if (before && is_failed_replica(*before) && !(after && is_failed_replica(*after)))
+        add_kept_capacity(*before, state, out);
     // A lower priority frees its resources for the jobs that can now preempt it.
     const bool demoted =
         before && after && before->job && after->job && after->job->priority() < before->job->priority();
@@ -62,7 +79,10 @@ Effects effects_of(const Changes& changes, StatePtr state) {
         visit(change, [&]<class T>(T, const auto* before, const auto* after) {
             if constexpr (std::is_same_v<T, Evals>) {
                 if (after) out.evals.push_back(change.now<Evals>());
+                if (before && before->status() == model::kEvalStatusPending)
+                    add_kept_capacity(before->namespace_(), before->job_id(), *state, out);
             } else if constexpr (std::is_same_v<T, Jobs>) {
+                if (before) add_kept_capacity(before->namespace_(), before->id(), *state, out);
                 if (!after) out.removed_jobs.insert({before->namespace_(), before->id()});
                 if (after && model::is_periodic(*after))
                     out.periodic_jobs.insert({after->namespace_(), after->id()});
@@ -90,6 +110,12 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                 if (before && after) out.rules_changed = true;  // a guarantee affects who may preempt whom
             } else if constexpr (std::is_same_v<T, Deployments>) {
                 out.deployments.insert(after ? after->id() : before->id());
+                // During a pause, a blocked job places an earlier version, which may fit.
+                if (before && after && after->status() == model::kDeploymentPaused &&
+                    before->status() != after->status())
+                    out.rules_changed = true;
+                if (before && !(after && after->status() == before->status()))
+                    add_kept_capacity(before->namespace_(), before->job_id(), *state, out);
             } else if constexpr (std::is_same_v<T, Prefetches>) {
                 if (after && after->status() == model::Prefetch::FAILED)
                     if (const auto latest = state->latest_deployment(after->replacement().namespace_(),

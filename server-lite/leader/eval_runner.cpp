@@ -59,6 +59,7 @@ void EvalRunner::process(const EvalBroker::Delivery& delivery, const Planner& pl
         // The worker must see every earlier plan of this job, or it would place duplicates.
         assignment.set_min_index(replica_.store.snapshot()->index);
         assignment.set_contended(refused);
+        for (auto& node_id : heartbeats_.silent_nodes()) assignment.add_silent_nodes(std::move(node_id));
         auto outcome = planner(std::move(assignment));
         if (outcome.has_forecast()) evaluations_.batch.set_forecast(std::move(*outcome.mutable_forecast()));
         if (!outcome.has_plan()) return finish_without_plan(delivery, std::move(outcome));

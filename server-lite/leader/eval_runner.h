@@ -5,6 +5,7 @@
 #include "proto/cluster/scheduling.pb.h"
 #include "server-lite/broker/plan_throttle.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/leader/heartbeats.h"
 #include "server-lite/leader/plan_applier.h"
 #include "server-lite/telemetry/server_metrics.h"
 
@@ -15,8 +16,9 @@ class EvalRunner {
     // Computes one plan. An empty outcome returns the evaluation to the broker for another worker.
     using Planner = std::function<cluster::PlanOutcome(cluster::Assignment)>;
 
-    EvalRunner(Term& term, ServerMetrics& metrics, Evaluations& evaluations, PlanApplier& plans)
-        : term_(term), metrics_(metrics), evaluations_(evaluations), plans_(plans) {}
+    EvalRunner(Term& term, ServerMetrics& metrics, Evaluations& evaluations, PlanApplier& plans,
+               Heartbeats& heartbeats)
+        : term_(term), metrics_(metrics), evaluations_(evaluations), plans_(plans), heartbeats_(heartbeats) {}
 
     EvalBroker& broker() { return evaluations_.broker; }
     void run(const EvalBroker::Delivery& delivery, const Planner& planner);  // blocks
@@ -32,6 +34,7 @@ class EvalRunner {
     ServerMetrics& metrics_;
     Evaluations& evaluations_;
     PlanApplier& plans_;
+    Heartbeats& heartbeats_;
     PlanThrottle throttle_{replica_.runtime};
 };
 

@@ -59,7 +59,23 @@ Heartbeats::Contact Heartbeats::contact(const std::string& node_id) const {
     if (found == timers_.end() || found->second.awake != awake_.since()) return {};
     const int64_t age = replica_.runtime.mono_now() - found->second.started;
     return {.age_ns = found->second.from_heartbeat ? std::optional(age) : std::nullopt,
-            .overdue = age > 2 * base_ttl() + replica_.config.heartbeat_grace()};
+            .overdue = is_overdue(found->second, replica_.runtime.mono_now())};
+}
+
+bool Heartbeats::is_overdue(const Timer& timer, int64_t now) const {
+    return now - timer.started > 2 * base_ttl() + replica_.config.heartbeat_grace();
+}
+
+std::vector<std::string> Heartbeats::silent_nodes() {
+    constexpr size_t kSilentMax = 100;
+    const std::lock_guard lock(mutex_);
+    const int64_t now = replica_.runtime.mono_now();
+    if (now < silent_until_) return silent_;
+    silent_until_ = now + kSecond;
+    silent_.clear();
+    for (const auto& [id, timer] : timers_)
+        if (silent_.size() < kSilentMax && is_overdue(timer, now)) silent_.push_back(id);
+    return silent_;
 }
 
 int64_t Heartbeats::reset(const std::string& node_id) {

@@ -34,6 +34,8 @@ class Heartbeats final : public Duty {
         bool overdue = false;           // a running agent would have sent a heartbeat by now
     };
     Contact contact(const std::string& node_id) const;
+    // Returns the IDs of up to 100 overdue nodes, as of at most a second ago.
+    std::vector<std::string> silent_nodes();
 
     struct Received {
         model::NodeReport report;
@@ -58,6 +60,7 @@ class Heartbeats final : public Duty {
     // Returns the heartbeat TTL without random jitter, which can up to double it. The caller must hold
     // `mutex_`.
     int64_t base_ttl() const;
+    bool is_overdue(const Timer& timer, int64_t now) const;  // likewise
     // Returns how much longer a node whose timer has expired may stay silent. The caller must hold `mutex_`.
     int64_t extension(Timer& timer) const;
     void expired(const std::string& node_id, uint64_t generation);
@@ -72,6 +75,8 @@ class Heartbeats final : public Duty {
     mutable std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;
     Reports reports_;
+    std::vector<std::string> silent_;
+    int64_t silent_until_ = 0;    // when to find them again, in monotonic time
     int64_t last_heartbeat_ = 0;  // from any node, in monotonic time
     uint64_t generations_ = 0;
     // Timers from before begin() never expire. They only record the last contact while the cluster is on

@@ -93,10 +93,10 @@ class Leader final : public Term {
     Bootstrapper bootstrapper{*this};
     PlanApplier plans{*this, deps_.metrics};
     Evaluations evaluations{*this};
-    EvalRunner runner{*this, deps_.metrics, evaluations, plans};
-    RemoteWorkers workers{*this, evaluations.broker, runner, deps_.scheduler_pool};
     HealthMonitor health{*this, deps_.membership};
     Heartbeats heartbeats{*this, deps_.awake, health};
+    EvalRunner runner{*this, deps_.metrics, evaluations, plans, heartbeats};
+    RemoteWorkers workers{*this, evaluations.broker, runner, deps_.scheduler_pool};
     VariableLocks locks{*this, deps_.awake};
     KeyRotator keys{*this, deps_.keyring, deps_.key_exchange};
     Signer signer{*this, deps_.keyring, keys};

@@ -4,45 +4,43 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "model/template_restart.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/template_restarts.h"
+#include "server-lite/state/job_health.h"
+#include "server-lite/state/run_results.h"
+#include "server-lite/state/serving.h"
+#include "server-lite/state/stop_budget.h"
 
 namespace drover::server {
 namespace {
 
-constexpr int64_t kRestartReportNs = 2 * kSecond;  // time for a client to report a granted restart
+constexpr int64_t kRequestLapseNs = kMinute;  // a caller that is silent for this long has given up
 constexpr int64_t kRecoveryPollNs = kSecond;
-
-// Returns a lower bound on the time since the allocation's most recent task start. To tolerate clock skew, it
-// adds an interval measured on the client's clock to one measured on the server's.
-int64_t min_uptime(const model::Allocation& alloc, int64_t now) {
-    int64_t started = 0, last_event = 0;
-    for (const auto& [name, task] : alloc.task_states()) {
-        started = std::max(started, task.started_at());
-        for (const auto& event : task.events()) last_event = std::max(last_event, event.time());
-    }
-    return std::max<int64_t>(0, last_event - started) + (now - alloc.modify_time());
-}
-
-int64_t settle_time(const model::TaskGroup& group) {
-    return std::max(group.update().min_healthy_time(), kRestartReportNs);
-}
 
 // Returns whether an allocation that is serving now has yet to show that it stays up. If it fails after a
 // restart, the template change need not be the cause.
-bool is_unproven(const model::TaskGroup& group, const model::Allocation& alloc, int64_t now) {
+bool is_unproven(const model::TaskGroup& group, const AllocRecord& record, int64_t now) {
+    const auto& alloc = *record.alloc;
+    if (awaits_restart(record) || is_paused(alloc)) return true;
     if (alloc.deployment_status().canary() && !alloc.deployment_status().healthy()) return true;
     return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group);
 }
 
+uint64_t count_restarts(const model::Allocation& alloc) {
+    uint64_t count = 0;
+    for (const auto& [name, task] : alloc.task_states()) count += task.restarts();
+    return count;
+}
+
 // Returns whether a slow client may still report the restart that was granted at `granted`. Until it does,
 // the allocation looks healthy without having recovered.
-bool awaits_restart_report(const AllocRecord& record, int64_t granted, int64_t now) {
+bool awaits_restart_report(const AllocRecord& record, const model::TaskGroup& group, int64_t granted,
+                           int64_t now) {
     constexpr int64_t kLateReportNs = kMinute;
     constexpr int64_t kProposalNs = 100 * kMillisecond;  // the grant itself modifies the allocation
     const int64_t age = now - granted;
-    return age >= 0 && age < kLateReportNs && !record.brief.terminal() &&
-           min_uptime(*record.alloc, now) + kProposalNs >= age;
+    return age >= 0 && age - group.shutdown_delay() < kLateReportNs && !record.brief.terminal() &&
+           record.brief.create_time < granted && min_uptime(*record.alloc, now) + kProposalNs >= age;
 }
 
 // Older servers cannot store which allocations a template change has restarted.
@@ -56,6 +54,12 @@ std::string restart_group_key(const JobId& job, const std::string& group) {
 
 }  // namespace
 
+int64_t recovery_deadline(const model::TaskGroup& group) {
+    constexpr int64_t kDefaultNs = 10 * kMinute;
+    const int64_t deadline = model::template_deadline(group);
+    return deadline > 0 ? deadline : kDefaultNs;
+}
+
 void RollingRestart::begin(const State& /*state*/) {
     term_.post([this] { resume(); });
 }
@@ -63,9 +67,9 @@ void RollingRestart::begin(const State& /*state*/) {
 void RollingRestart::resume() {
     const auto state = replica_.store.snapshot();
     state->jobs.each([&](std::string_view, const JobPtr& job) {
-        if (std::none_of(job->task_groups().begin(), job->task_groups().end(), has_templates)) return;
+        if (model::runs_to_completion(job->type())) return;
         state->allocs.each_in(Allocs::ByJob, Jobs::key(*job), [&](const AllocPtr& record) {
-            if (template_restart_time(*record) == 0) return;
+            if (restart_time(*record) == 0) return;
             const std::lock_guard lock(mutex_);
             watch_group({job->namespace_(), job->id()}, record->alloc->task_group());
         });
@@ -94,8 +98,12 @@ void RollingRestart::record_progress(const JobId& id, const std::string& name) {
     for (const auto& record : state->job_allocs(id.first, id.second)) {
         if (record->alloc.task_group() != name) continue;
         const std::string alloc_id(record->brief.id);
-        const int64_t stored = template_restart_time(*record);
-        if (stored != 0 && awaits_restart_report(*record, stored, now)) kept.emplace(alloc_id, stored);
+        const int64_t stored = restart_time(*record);
+        // A restart can be too fast to tell from the times alone.
+        const auto turn = turns_.find(alloc_id);
+        const bool reported = turn != turns_.end() && count_restarts(*record->alloc) > turn->second.restarts;
+        if (stored != 0 && !reported && awaits_restart_report(*record, *group, stored, now))
+            kept.emplace(alloc_id, stored);
         const int64_t since = kept.contains(alloc_id) ? kept.at(alloc_id) : 0;
         if (since != stored) transitions[alloc_id].set_template_restart_time(since);
     }
@@ -104,49 +112,60 @@ void RollingRestart::record_progress(const JobId& id, const std::string& name) {
         term_.propose_quietly(std::move(command), "record a rolling restart's progress");
 }
 
-bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
-                             const model::Allocation& alloc, int64_t now) const {
+bool RollingRestart::is_down(const State& state, const model::TaskGroup& group, const AllocRecord& record,
+                             int64_t now) const {
+    const auto& alloc = *record.alloc;
     // If the allocation was last modified before this leader took over, assume that it restarted at that
     // time. The modification may have been the previous leader granting a restart.
     const int64_t stable_for =
         std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_.steady_since()));
-    const auto settling = settling_.find(alloc.id());
-    return (settling != settling_.end() && settling->second > replica_.runtime.mono_now()) ||
-           stable_for < settle_time(group) || !is_serving(state, group, alloc);
+    const auto turn = turns_.find(alloc.id());
+    return (turn != turns_.end() && turn->second.settles_at > replica_.runtime.mono_now()) ||
+           stable_for < settle_time(group) || !is_fully_up(state, record);
 }
 
 RollingRestart::RestartTimes RollingRestart::unrecovered(const State& state, const model::Job& job,
                                                          const model::TaskGroup& group, int64_t now) const {
-    const int64_t deadline = model::template_deadline(group), steady = std::min(now, term_.steady_since());
+    const int64_t deadline = recovery_deadline(group), steady = std::min(now, term_.steady_since());
     RestartTimes restarts;
-    for (const auto& [id, stored] : unfinished_restarts(state, job, group)) {
+    for (const auto& [record, stored, extra] : replicas_of(state, job, group)) {
+        if (stored == 0) continue;
         // Restart the deadline if the stored time may come from a different clock.
         const int64_t since = stored > now || steady - stored >= deadline ? steady : stored;
-        if (now - since < deadline && is_down(state, group, *state.alloc(id)->alloc, now))
-            restarts[id] = since;
+        if (now - since < deadline && is_down(state, group, *record, now))
+            restarts[record->alloc->id()] = since;
     }
     return restarts;
 }
 
 RollingRestart::Decision RollingRestart::decide(const State& state, const model::Job& job,
-                                                const model::TaskGroup& group, const model::Allocation& alloc,
-                                                int64_t now) const {
-    // Restarting an allocation that is not serving costs no capacity, and may be what repairs it.
-    if (alloc.client_status() != model::kAllocClientUnknown && !is_serving(state, group, alloc)) return {};
-    auto holders = unrecovered(state, job, group, now);
+                                                const model::TaskGroup& group, const AllocRecord& record,
+                                                Cause cause, int64_t now) {
+    const bool by_template = cause == Cause::Template;
+    if (by_template && (group.update().max_parallel() == 0 || model::template_deadline(group) == 0))
+        return {};
+    const int64_t mono = replica_.runtime.mono_now();
+    std::erase_if(requests_, [&](const auto& one) { return mono - one.second.last > kRequestLapseNs; });
+    auto& request = requests_.try_emplace(record.alloc->id(), Request{mono, mono}).first->second;
+    request.last = mono;
+    const int64_t waited = mono - request.first;
+    StopBudget budget(state, job, group,
+                      {StopOperation::Restart, now, now - waited,
+                       by_template && waited >= model::template_deadline(group)});
+    if (by_template && budget.is_free(record)) return {};
     if (!records_restarts(state))
-        for (const auto& peer : restart_peers(state, job, group))
-            if (is_down(state, group, *peer->alloc, now)) holders.emplace(peer->alloc->id(), now);
-    const auto own = holders.extract(alloc.id());
-    const int64_t limit = group.update().max_parallel();
-    if (limit > 0 && std::ssize(holders) >= limit) return {.held_by = holders.begin()->first};
+        for (const auto& replica : replicas_of(state, job, group))
+            if (is_down(state, group, *replica.record, now)) budget.take(*replica.record);
+    if (const auto refusal = budget.check(record))
+        return {.held_by = refusal->awaited.record->alloc->id(), .reason = describe(*refusal)};
     if (!records_restarts(state)) return {};
     // Further changes do not extend the deadline.
-    if (own) return {.restart_time = own.mapped()};
-    return {.restart_time = is_unproven(group, alloc, now) ? 0 : now};
+    if (const int64_t earlier = restart_time(record); earlier != 0 && by_template)
+        return {.restart_time = earlier};
+    return {.restart_time = by_template && is_unproven(group, record, now) ? 0 : now};
 }
 
-void RollingRestart::take(const std::string& alloc_id, const Done& done) {
+void RollingRestart::take(const std::string& alloc_id, Cause cause, const Done& done) {
     std::unique_lock lock(mutex_);
     const auto state = replica_.store.snapshot();
     const auto record = state->alloc(alloc_id);
@@ -154,19 +173,23 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     const auto& alloc = *record->alloc;
     const JobId job_id(alloc.namespace_(), alloc.job_id());
     const auto group = restart_group_key(job_id, alloc.task_group());
-    const auto job = state->job(alloc.namespace_(), alloc.job_id());
+    auto job = state->job(alloc.namespace_(), alloc.job_id());
+    if (job) job = version_to_run(*state, job);
     const auto* spec = job ? model::find_group(*job, alloc.task_group()) : nullptr;
     const int64_t now = replica_.runtime.unix_now();
-    std::erase_if(settling_, [&](const auto& turn) { return turn.second <= replica_.runtime.mono_now(); });
+    std::erase_if(turns_, [&](const auto& turn) {
+        return turn.second.settles_at + kRequestLapseNs <= replica_.runtime.mono_now();
+    });
     Decision decision;
     if (const auto granting = granting_.find(group); granting != granting_.end())
-        decision.held_by = granting->second;
+        decision = {.held_by = granting->second, .reason = "another restart is being granted"};
     else if (spec)
-        decision = decide(*state, *job, *spec, alloc, now);
+        decision = decide(*state, *job, *spec, *record, cause, now);
     if (!decision.held_by.empty()) {
         cluster::TakeTurnResponse response;
         response.mutable_meta()->set_index(state->index);
         response.set_held_by(std::move(decision.held_by));
+        response.set_reason(std::move(decision.reason));
         return done(std::move(response));
     }
     granting_[group] = alloc.id();
@@ -177,16 +200,24 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     cmd::Command command;
     auto& desired = (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
     if (decision.restart_time != 0) desired.set_template_restart_time(decision.restart_time);
+    if (stores_results(*state)) command.mutable_alloc_transition()->set_decided_at(state->index);
     const int64_t settle = spec ? settle_time(*spec) : 0;
-    term_.propose(std::move(command), [this, group, alloc_id, settle, done](const Result<uint64_t>& index) {
+    term_.propose(std::move(command), [this, group, alloc_id, settle, restarts = count_restarts(alloc),
+                                       done](const Result<uint64_t>& index) {
         {
             const std::lock_guard again(mutex_);
             granting_.erase(group);
-            if (index) settling_[alloc_id] = replica_.runtime.mono_now() + settle;
+            if (index) requests_.erase(alloc_id);
+            if (index) turns_[alloc_id] = {replica_.runtime.mono_now() + settle, restarts};
         }
-        if (!index) return done(index.error());
+        if (!index && index.error().code() != Code::Aborted) return done(index.error());
         cluster::TakeTurnResponse response;
-        response.mutable_meta()->set_index(*index);
+        if (index) {
+            response.mutable_meta()->set_index(*index);
+        } else {
+            response.set_held_by(alloc_id);
+            response.set_reason(index.error().message());
+        }
         done(std::move(response));
     });
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Staggers the restarts of a task group's allocations according to its update block. A client requests
-// permission (a "turn") before it restarts one. See docs/decisions/0017-rolling-restarts.md.
+// Grants restarts within the stop budget, and records when the restarted allocations have recovered. A client
+// or `job restart` requests permission (a "turn") for each. See docs/decisions/0017-rolling-restarts.md.
 #pragma once
 #include <functional>
 #include <map>
@@ -15,17 +15,22 @@
 
 namespace drover::server {
 
+// Returns how long a restarted allocation that does not recover uses the budget.
+int64_t recovery_deadline(const model::TaskGroup& group);
+
 class RollingRestart final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;
     using Done = std::function<void(Result<cluster::TakeTurnResponse>)>;
-    void take(const std::string& alloc_id, const Done& done);
+    enum class Cause { Template, Operator };  // only a template change proceeds at its deadline
+    void take(const std::string& alloc_id, Cause cause, const Done& done);
 
  private:
     using RestartTimes = std::map<std::string, int64_t>;  // Unix ns, by allocation ID
     struct Decision {
         std::string held_by = {};  // an allocation that must become healthy first; empty for a grant
+        std::string reason = {};
         int64_t restart_time = 0;  // to record with the grant; 0 if the restart holds no other back
     };
 
@@ -37,16 +42,23 @@ class RollingRestart final : public Duty {
 
     // These need the mutex.
     void watch_group(const JobId& id, const std::string& name);
-    bool is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc,
+    bool is_down(const State& state, const model::TaskGroup& group, const AllocRecord& record,
                  int64_t now) const;
     RestartTimes unrecovered(const State& state, const model::Job& job, const model::TaskGroup& group,
                              int64_t now) const;
     Decision decide(const State& state, const model::Job& job, const model::TaskGroup& group,
-                    const model::Allocation& alloc, int64_t now) const;
+                    const AllocRecord& record, Cause cause, int64_t now);
 
     std::mutex mutex_;
-    // For each recently restarted allocation, by ID: the monotonic time until which it is unavailable.
-    std::map<std::string, int64_t> settling_;
+    struct Request {
+        int64_t first, last;  // when it was made and last repeated, in monotonic time
+    };
+    std::map<std::string, Request> requests_;  // that have not been granted, by allocation ID
+    struct Turn {
+        int64_t settles_at;  // the monotonic time until which the allocation is unavailable
+        uint64_t restarts;   // of its tasks, before this one
+    };
+    std::map<std::string, Turn> turns_;  // recently granted, by allocation ID
     // Task group -> allocation whose restart is granted but not yet committed.
     std::map<std::string, std::string> granting_;
     std::set<std::string> watched_;  // task groups for which record_progress() is scheduled

@@ -47,6 +47,16 @@ class RollingRestartTest : public ::testing::Test {
         ASSERT_TRUE(client_->report(client_->allocs(), "running"));
         for (const auto& alloc : client_->allocs()) ids_.push_back(alloc.id());
     }
+    void run_system_job(std::vector<FakeClient*> clients) {
+        for (auto* client : clients) ASSERT_TRUE(client->register_node());
+        auto logs = testing::job("logs", "system", 1);
+        logs.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
+        logs.mutable_task_groups(0)->mutable_disconnect()->set_lost_after(24 * kHour);
+        run(*server_, logs);
+        clients.push_back(client_.get());
+        for (auto* client : clients) ASSERT_TRUE(client->report_healthy(client->wait_for_allocs(1)));
+        advance(kSecond);
+    }
     // Reports a task event as the client would: an event type or message, or "failed".
     bool report_event(const std::string& id, const std::string& what) {
         NodeUpdateAllocsRequest request;
@@ -172,35 +182,38 @@ TEST_F(RollingRestartTest, AllocationsWithFailingChecksNeedNoTurn) {
 }
 
 TEST_F(RollingRestartTest, AllocationsThatWereAlreadyUnhealthyHoldNothingBack) {
-    run_healthy(4, 1);
+    run_healthy(5, 1);
+    advance(kMinute);
     report_check(ids_[0], "critical");
     ASSERT_TRUE(report_event(ids_[1], "failed"));
     ASSERT_TRUE(report_event(ids_[2], "Restarting"));  // runs between two crashes
+    advance(kSecond);
     EXPECT_EQ(request_restart(ids_[0]), "");
     EXPECT_EQ(request_restart(ids_[2]), "");
     EXPECT_EQ(request_restart(ids_[3]), "");
 }
 
 TEST_F(RollingRestartTest, ASystemAllocationThatHadAlreadyFailedHoldsNothingBack) {
-    FakeClient broken(server_->port());
-    ASSERT_TRUE(broken.register_node());
-    auto logs = testing::job("logs", "system", 1);
-    logs.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
-    run(*server_, logs);
-    ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
-    ASSERT_TRUE(broken.report(broken.wait_for_allocs(1), "failed"));
+    FakeClient broken(server_->port()), third(server_->port());
+    run_system_job({&broken, &third});
+    ASSERT_TRUE(broken.report(broken.allocs(), "failed"));
+    advance(kSecond);
     EXPECT_EQ(request_restart(client_->allocs().front().id()), "");
 }
 
+TEST_F(RollingRestartTest, TheLastServingAllocationWaitsForTheDeadline) {
+    template_deadline_ = 40 * kSecond;
+    run_healthy(2, 2);
+    report_check(ids_[0], "critical");
+    for (int i = 0; i < 4; ++i, advance(10 * kSecond)) EXPECT_EQ(request_restart(ids_[1]), ids_[0]);
+    EXPECT_EQ(request_restart(ids_[1]), "");
+}
+
 TEST_F(RollingRestartTest, ADisconnectedNodeHoldsNothingBack) {
-    FakeClient other(server_->port());
-    ASSERT_TRUE(other.register_node());
-    auto logs = testing::job("logs", "system", 1);
-    logs.mutable_task_groups(0)->mutable_disconnect()->set_lost_after(24 * kHour);
-    run(*server_, logs);
-    ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
-    ASSERT_TRUE(other.report(other.wait_for_allocs(1), "running"));
+    FakeClient other(server_->port()), third(server_->port());
+    run_system_job({&other, &third});
     advance(40 * kMinute);
+    ASSERT_TRUE(third.register_node());
     ASSERT_TRUE(client_->register_node());
     advance(40 * kMinute);
     ASSERT_EQ(std::ranges::count_if(allocs_of(*server_, "logs"),
@@ -210,7 +223,7 @@ TEST_F(RollingRestartTest, ADisconnectedNodeHoldsNothingBack) {
 }
 
 TEST_F(RollingRestartTest, AFailureAfterRecoveryHoldsNothingBack) {
-    run_healthy(2, 1);
+    run_healthy(3, 1);
     ASSERT_EQ(request_restart(ids_[0]), "");
     begin();  // the next leader must notice the recovery
     advance(kSecond);
@@ -282,12 +295,7 @@ TEST_F(RollingRestartTest, FrequentTaskEventsDoNotBlockTheGroup) {
 
 TEST_F(RollingRestartTest, AFailedAllocationThatNeedsNoReplacementDoesNotBlock) {
     FakeClient other(server_->port());
-    ASSERT_TRUE(other.register_node());
-    auto logs = testing::job("logs", "system", 1);
-    logs.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
-    run(*server_, logs);
-    ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
-    ASSERT_TRUE(other.report(other.wait_for_allocs(1), "running"));
+    run_system_job({&other});
     node_ = other.node;
     ASSERT_EQ(request_restart(other.allocs().front().id()), "");
     node_ = client_->node;

@@ -184,7 +184,8 @@ TEST_F(TermTest, IgnoresAnUncommittedRestartGrant) {
     put(placement());
     const auto take = [&](Leader& term) {
         std::promise<Result<cluster::TakeTurnResponse>> answer;
-        term.restarts.take(alloc_id_, [&](auto result) { answer.set_value(std::move(result)); });
+        term.restarts.take(alloc_id_, RollingRestart::Cause::Template,
+                           [&](auto result) { answer.set_value(std::move(result)); });
         return testing::await(answer.get_future());
     };
     const auto old = core_->term();

@@ -7,6 +7,7 @@ drover_server_module(LIBS re2
     assign.cpp
     device_match.cpp
     disconnect.cpp
+    drain_plan.cpp
     fallback.cpp
     feasible.cpp
     fit.cpp
@@ -21,6 +22,8 @@ drover_server_module(LIBS re2
     handover.cpp
     hardware.cpp
     hardware_offer.cpp
+    job_blockers.cpp
+    kept_capacity.cpp
     limit_raise.cpp
     locality.cpp
     multiregion.cpp
@@ -43,6 +46,7 @@ drover_server_module(LIBS re2
     quota_guarantee.cpp
     quota_headroom.cpp
     reconcile.cpp
+    reconcile_updates.cpp
     reschedule.cpp
     reservation.cpp
     restore_wait.cpp

@@ -115,4 +115,15 @@ bool original_wins(const AllocRecord& original, const AllocRecord& replacement, 
     return !(fresh && (!old || *fresh > *old) && (runs(replacement) || !runs(original)));
 }
 
+bool has_failed_since_return(const model::Allocation& alloc) {
+    return !alloc.alloc_states().empty() && alloc.client_status() == model::kAllocClientFailed &&
+           !model::server_terminal(alloc) && alloc.next_allocation().empty();
+}
+
+bool supersedes(const model::Allocation& other, const model::Allocation& failed) {
+    return !model::server_terminal(other) && other.create_index() > failed.create_index() &&
+           other.next_allocation().empty() &&
+           other.deployment_status().canary() == failed.deployment_status().canary();
+}
+
 }  // namespace drover::server

@@ -32,4 +32,9 @@ bool delays_successor(const State& state, const AllocRecord& record, int64_t now
 // group.
 bool original_wins(const AllocRecord& original, const AllocRecord& replacement, const Fallback& fallback);
 
+// Returns true for an allocation that was disconnected, has failed, and awaits a replacement.
+bool has_failed_since_return(const model::Allocation& alloc);
+// Returns true if `other`, which has the same name, already takes the place of such an allocation.
+bool supersedes(const model::Allocation& other, const model::Allocation& failed);
+
 }  // namespace drover::server

@@ -4,17 +4,10 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
-namespace {
-
-model::Job without_counts(model::Job job) {
-    for (auto& group : *job.mutable_task_groups()) group.clear_count();
-    return job;
-}
-
-}  // namespace
 
 Fallback::Fallback(const State& state, JobPtr job) : state_(state), job_(std::move(job)) {
     if (!job_) return;
@@ -91,27 +84,6 @@ PlaceWish Fallback::downgrade(PlaceWish wish) const {
         wish.earlier = std::move(version);
     }
     return wish;
-}
-
-std::optional<model::JobWait> held_update(const State& state, const JobPtr& job) {
-    const auto latest = state.latest_deployment(job->namespace_(), job->id());
-    if (job->stop() || !latest || latest->job_create_index() != job->create_index() ||
-        latest->job_version() != job->version())
-        return std::nullopt;
-    const bool paused = latest->status() == model::kDeploymentPaused;
-    if (!paused && latest->status() != model::kDeploymentFailed) return std::nullopt;
-    const auto good = Fallback(state, job).version_in_use();
-    if (!paused && !good) return std::nullopt;
-    model::JobWait wait;
-    wait.set_kind(paused ? "deployment-paused" : "deployment-failed");
-    wait.set_description(
-        fmt::format("The deployment of version {} {}{}. {}", job->version(), paused ? "is paused" : "failed",
-                    good ? fmt::format(", so new allocations run version {}", good->version()) : "",
-                    paused ? fmt::format("Run: drover deployment resume {:.8}", latest->id())
-                           : fmt::format("Submit a corrected job, or run: drover job revert {} {}", job->id(),
-                                         good->version())));
-    wait.set_time(latest->modify_time());
-    return wait;
 }
 
 std::optional<model::Deployment> inherited_failure(const State& state, const JobPtr& job,

@@ -46,9 +46,6 @@ class Fallback {
     mutable std::optional<VersionByGroup> good_;  // found on first use
 };
 
-// Explains that the current version's deployment is paused, or that it failed and an earlier version is used.
-std::optional<model::JobWait> held_update(const State& state, const JobPtr& job);
-
 // Scaling creates a job version, whose deployment would roll out a failed update again. Returns the failed
 // deployment, without an ID, that this version gets instead, or nothing if it can be deployed.
 std::optional<model::Deployment> inherited_failure(const State& state, const JobPtr& job,

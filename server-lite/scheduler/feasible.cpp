@@ -286,11 +286,6 @@ std::string GroupFeasibility::class_reason(const model::Node& node) const {
     return plugin_option_reason(group_, node);
 }
 
-bool GroupFeasibility::only_plugin_refuses(const model::Node& node) const {
-    const std::string option = plugin_option_reason(group_, node), port = ipv6_port_reason(group_, node);
-    return !(option.empty() && port.empty()) && class_reason(node) == option && node_reason(node) == port;
-}
-
 std::string GroupFeasibility::isolation_reason(const model::Node& node) const {
     if (!refusal_.empty() || isolation_ == Isolation::Privileged) return refusal_;
     const auto level = isolation_name(isolation_);

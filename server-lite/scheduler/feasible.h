@@ -52,8 +52,6 @@ class GroupFeasibility {
     // Like reason().empty(), for an allocation that was placed under `before` and is updated in place. It
     // keeps running while its drivers, device plugins, Vault or Consul are unavailable.
     bool allows_update(const model::Node& node, const GroupFeasibility& before) const;
-    // Returns true if the node would be feasible but for the settings of a container plugin.
-    bool only_plugin_refuses(const model::Node& node) const;
     // Notes what the node has in place of what it lacks, for a reason that reason() gave for it.
     void explain(const std::string& reason, const model::Node& node, Shortages& lacking) const;
     bool same_for_a_kind() const;  // reason() is, for the nodes of one Roster::Kind

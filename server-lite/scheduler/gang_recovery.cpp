@@ -46,6 +46,12 @@ class PlannedStops {
     bool contains(const AllocPtr& record) const { return stops_.contains(record); }
     bool stopped(const AllocPtr& record) const { return record->brief.server_terminal || contains(record); }
 
+    // Also replaces the reason of a stop that is planned already.
+    void insist(StopWish stop) {
+        if (!contains(stop.alloc)) return add(std::move(stop));
+        std::ranges::find(wanted_.stop, stop.alloc, &StopWish::alloc)->reason = stop.reason;
+    }
+
     void add(StopWish stop) {
         if (stopped(stop.alloc)) return;
         stops_.insert(stop.alloc);
@@ -224,8 +230,8 @@ class GangRecovery {
             if (member.phase == GangMember::Unplaced) continue;
             const bool reported = server::timed_out(*member.record);
             if (timed_out ? !reported : member.phase != GangMember::Complete)
-                stops_.add(stop_of(member.record,
-                                   timed_out ? model::STOP_GANG_TIMED_OUT : model::STOP_GANG_COMPLETED));
+                stops_.insist(stop_of(member.record,
+                                      timed_out ? model::STOP_GANG_TIMED_OUT : model::STOP_GANG_COMPLETED));
         }
         work_.notes.push_back(fmt::format("Gang {:?} ended because {}.", policy_.name(),
                                           timed_out ? "it reached its time limit" : "rank 0 succeeded"));

@@ -64,7 +64,7 @@ class Placements {
                 continue;
             }
             const bool moved = wish.previous && wish.previous->alloc->desired_transition().migrate();
-            const bool updated = wish.stop && !wish.reschedule;
+            const bool updated = makes_room(wish) && !wish.reschedule;
             if (!place(wish) && !moved && !updated) ++unplaced[wish.group->name()];
         }
         for (const auto& wish : wishes) {
@@ -89,6 +89,7 @@ class Placements {
         Placer& placer = *work_.placer;
         if (wish.stop) placer.stopped(*wish.stop->alloc);
         PlaceRequest request{&group, penalty_nodes(wish), "", "", wish.name};
+        request.penalty_nodes.insert(work_.silent_nodes.begin(), work_.silent_nodes.end());
         if (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate())
             request.preferred_node = node_with_disk(work_, wish);
         const bool recovers = wish.previous && model::recovers_together(*work_.job, group.name());
@@ -120,6 +121,9 @@ class Placements {
                 *alloc.mutable_reschedule_tracker() = wish.previous->alloc->reschedule_tracker();
         }
         if (wish.stop) plan_stop(work_, *wish.stop->alloc, wish.stop->reason, wish.stop->client_status);
+        // The leader accepts plans node by node, which could stop a replica and refuse its replacement.
+        if (makes_room(wish) && rolls(group) && alloc.node_id() != wish.stop->alloc->brief.node_id)
+            plan_.set_all_at_once(true);
         placer.placed(alloc);
         *plan_.add_placements() = std::move(alloc);
         return true;

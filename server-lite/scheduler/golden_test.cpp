@@ -266,6 +266,7 @@ class Story {
             task.set_started_at(before == record->alloc->task_states().end() ? now_
                                                                              : before->second.started_at());
             task.set_finished_at(status == "running" ? 0 : now_);
+            if (status == "running") task.set_state(status);
             if (ending) fill_ending(update, ending.mapped());
         }
         if (command.alloc_client_update().allocs().empty()) return "no such allocation\n";

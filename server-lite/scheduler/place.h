@@ -79,6 +79,10 @@ class Placer {
     // time.
     void respect(const Reservations& reservations, int64_t start);
 
+    // kept_capacity.cpp. Before the first placement of a batch job: counts the resources of failed replicas
+    // as used, if their replacements are due soon.
+    void keep_capacity_for_replicas();
+
     // place_domain.cpp: topology domains
     // Limits select() to `members`, which are indexes into nodes(). The other nodes are filtered with
     // `reason`. An empty reason lifts the limit.

@@ -152,13 +152,15 @@ class Reconciler {
                    !model::terminal(alloc) && !is_away(alloc);
         };
         for (const auto& [id, record] : of.allocs) {
-            if (!is_back(*record->alloc)) continue;
+            if (!is_back(*record->alloc) && !has_failed_since_return(*record->alloc)) continue;
             if (named.empty())
                 for (const auto& [other, each] : of.allocs) named.emplace(each->alloc->name(), each);
             const auto [first, last] = named.equal_range(record->alloc->name());
             for (auto at = first; at != last && !losers.contains(id); ++at) {
                 const auto& rival = at->second;
-                if (rival == record || losers.contains(rival->alloc->id()) ||
+                if (record->brief.client_terminal && supersedes(*rival->alloc, *record->alloc))
+                    losers.emplace(id, record);
+                if (record->brief.client_terminal || rival == record || losers.contains(rival->alloc->id()) ||
                     !competes(*rival->alloc, *record->alloc))
                     continue;
                 const bool older = record->alloc->create_index() < rival->alloc->create_index();
@@ -279,8 +281,9 @@ class Reconciler {
             out_.place.push_back(fallback_.resolve({names.next(), &group, nullptr, std::nullopt, false}));
         desired.set_place(desired.place() + static_cast<uint64_t>(fresh));
 
-        do_destructive(group, destructive, tried > 0 ? 0 : rollout_.room(group, s.keep), fresh + replaced,
-                       desired);
+        if (tried == 0 && !destructive.empty())
+            plan_updates(in_, rollout_, group, destructive, fresh + replaced, out_);
+        desired.set_ignore(desired.ignore() + destructive.size() - desired.destructive_update());
         for (const auto& [id, record] : s.migrate) {
             out_.place.push_back(successor(group, record, tried > 0));
             desired.set_migrate(desired.migrate() + 1);
@@ -466,21 +469,6 @@ class Reconciler {
             place(record, std::nullopt, record->brief.stop_reason == model::STOP_RESCHEDULED);
         }
         return placed;
-    }
-
-    // `placed`: others that are placed now. They have yet to become healthy too, so that many fewer are replaced.
-    void do_destructive(const model::TaskGroup& group, const std::vector<AllocPtr>& destructive,
-                        int64_t limit, int64_t placed, model::DesiredUpdates& desired) {
-        for (const auto& record : destructive) {
-            const bool now = limit - placed > 0;
-            if (limit-- > 0)
-                out_.place.push_back({record->alloc->name(), &group, record,
-                                      StopWish{record, model::STOP_UPDATING, ""}, false, !now});
-            if (now)
-                desired.set_destructive_update(desired.destructive_update() + 1);
-            else
-                desired.set_ignore(desired.ignore() + 1);
-        }
     }
 
     const ReconcileInput& in_;

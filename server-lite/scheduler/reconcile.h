@@ -67,6 +67,11 @@ struct Reconciled {
 
 Reconciled reconcile(const ReconcileInput& input, Seeded& seeded);
 
+// Adds the destructive updates that may happen now. `placed` other allocations are placed too. They have yet
+// to become healthy, so that many updates happen only if those find no room.
+void plan_updates(const ReconcileInput& input, Rollout& rollout, const model::TaskGroup& group,
+                  std::vector<AllocPtr> outdated, int64_t placed, Reconciled& out);
+
 // Whether the group's policy allows any attempt at all.
 bool may_reschedule(const model::TaskGroup& group);
 // When a failed allocation may be replaced by its group's policy; empty: never.

@@ -101,7 +101,9 @@ bool Rollout::tries(const model::Allocation& alloc) const {
 int64_t Rollout::canaries(const model::TaskGroup& group, bool replaces) const {
     if (const auto* part = part_of(group.name()))
         return awaits_promotion(*part) ? part->desired_canaries() : 0;
-    return !deployment_ && !auto_revert_ && replaces && rolls(group) ? group.update().canary() : 0;
+    return !deployment_ && !auto_revert_ && !job_->stable() && replaces && rolls(group)
+               ? group.update().canary()
+               : 0;
 }
 
 int64_t Rollout::previous_count(const model::TaskGroup& group, const AllocSet& allocs) const {
@@ -126,25 +128,14 @@ bool Rollout::all_allocs_unhealthy(const model::TaskGroup& group) const {
     return part && !held() && part->unhealthy_allocs() > 0 && part->healthy_allocs() == 0;
 }
 
-Rollout::Health Rollout::health(const AllocSet& kept) const {
-    Health out;
-    for (const auto& [id, record] : kept) {
-        const auto& alloc = *record->alloc;
-        if (alloc.deployment_id() != deployment_->id()) continue;
-        if (!alloc.deployment_status().has_healthy())
-            ++out.unknown;
-        else if (!alloc.deployment_status().healthy())
-            ++out.unhealthy;
-    }
-    return out;
-}
-
-int64_t Rollout::room(const model::TaskGroup& group, const AllocSet& kept) const {
-    if (!rolls(group)) return INT64_MAX;
-    if (held()) return 0;
-    if (!part_of(group.name())) return group.update().max_parallel();
-    const auto now = health(kept);
-    return now.unhealthy > 0 ? 0 : std::max<int64_t>(0, group.update().max_parallel() - now.unknown);
+bool Rollout::admits(const model::TaskGroup& group, const StopBudget& budget, const AllocRecord& record) {
+    // A deployment in several regions cannot be resumed, so nothing would take the next step.
+    if (!rolls(group) ||
+        (succeeded() && deployment_->is_multiregion() && job_->type() == model::kJobTypeSystem))
+        return true;
+    if (!held() && !budget.check(record)) return true;
+    defer(group);
+    return false;
 }
 
 bool Rollout::done(const model::TaskGroup& group, const AllocSet& kept) const {
@@ -152,23 +143,24 @@ bool Rollout::done(const model::TaskGroup& group, const AllocSet& kept) const {
     if (!part) return true;
     if (awaits_promotion(*part)) return false;
     // Not by the deployment's own count: it has those too that were healthy and then moved or were lost.
-    const auto now = health(kept);
-    return now.unknown + now.unhealthy == 0;
+    return std::ranges::all_of(kept, [&](const auto& one) {
+        return one.second->brief.deployment_id != deployment_->id() ||
+               one.second->brief.healthy.value_or(false);
+    });
 }
 
 void Rollout::want(const model::TaskGroup& group, int64_t total, uint64_t updated, const AllocSet& allocs,
                    int64_t canaries) {
-    // Allocations that were disconnected during a successful deployment need another to be updated in steps.
-    const bool resumes = succeeded() && job_->type() == model::kJobTypeService &&
-                         !deployment_->is_multiregion() && updated > 0 &&
-                         total > static_cast<int64_t>(updated);
+    // Allocations that a successful deployment has missed need another to be updated in steps.
+    const bool resumes = succeeded() && !deployment_->is_multiregion() && waiting_.contains(group.name());
     if ((deployment_ && !resumes) || !rolls(group) || total == 0) return;
     const bool placed_before = std::any_of(allocs.begin(), allocs.end(), [&](const auto& alloc) {
         const model::Job& job = *alloc.second->job;
         return job.job_modify_index() == job_->job_modify_index() &&
                job.create_index() == job_->create_index();
     });
-    if (placed_before && updated == 0) return;  // something is only repaired
+    if (placed_before && updated == 0 && !waiting_.contains(group.name()))
+        return;  // something is only repaired
     if (!out_.begun) {
         auto& begun = out_.begun.emplace();
         begun.set_id(seeded_.uuid());

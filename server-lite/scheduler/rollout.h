@@ -10,6 +10,7 @@
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/scheduler/place.h"
+#include "server-lite/state/stop_budget.h"
 
 namespace drover::server {
 
@@ -55,8 +56,10 @@ class Rollout {
     bool promoted(const std::string& group) const;  // its canaries, in a deployment that goes on
     // Returns true if the running deployment has had unhealthy allocations of the group, and no healthy one.
     bool all_allocs_unhealthy(const model::TaskGroup& group) const;
-    // How many allocations may be replaced now; `kept`: those that stay as they are.
-    int64_t room(const model::TaskGroup& group, const AllocSet& kept) const;
+    // Returns true if the update may replace the allocation now. Otherwise calls defer().
+    bool admits(const model::TaskGroup& group, const StopBudget& budget, const AllocRecord& record);
+    // Notes that a later step of a deployment must replace some of the group's allocations.
+    void defer(const model::TaskGroup& group) { waiting_.insert(group.name()); }
     // Whether enough of them are healthy.
     bool done(const model::TaskGroup& group, const AllocSet& kept) const;
 
@@ -69,10 +72,6 @@ class Rollout {
     DeploymentPlan finish(bool complete);
 
  private:
-    struct Health {
-        int64_t unknown = 0, unhealthy = 0;
-    };
-    Health health(const AllocSet& kept) const;
     bool active() const;
     void end(const model::Deployment& deployment, std::string_view status, std::string_view description);
 
@@ -82,6 +81,7 @@ class Rollout {
     bool auto_revert_ = false;
     Seeded& seeded_;
     DeploymentPlan out_;
+    std::set<std::string> waiting_;  // groups
 };
 
 }  // namespace drover::server

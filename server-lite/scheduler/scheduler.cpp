@@ -299,7 +299,8 @@ void finish(Work& work) {
         eval.set_escaped_computed_class(again.escaped_computed_class() || work.earlier_version_blocked);
     } else {
         eval.set_status(std::string(model::kEvalStatusComplete));
-        eval.clear_status_description();
+        const auto submitted = work.state.job(eval.namespace_(), eval.job_id());
+        eval.set_status_description(submitted ? deferred_update(work.state, *submitted) : "");
         if (const size_t held = work.prefetch->held(); held > 0)
             eval.set_status_description(
                 fmt::format("{} running until the new images are pulled",
@@ -343,6 +344,10 @@ Decision hold_for_dependencies(detail::Work& work, std::string reason) {
     eval.set_status_description(std::move(reason));
     eval.clear_failed_tg_allocs();
     for (const auto& group : work.job->task_groups()) (*eval.mutable_queued_allocations())[group.name()] = 0;
+    // This evaluation may have superseded that of a stop.
+    if (work.job->type() == model::kJobTypeService)
+        for (const auto& record : outdated_allocs(work.state, *work.job))
+            detail::plan_stop(work, *record, model::STOP_NOT_NEEDED);
     *work.out.plan.add_final_evals() = eval;
     return std::move(work.out);
 }
@@ -354,6 +359,9 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
     detail::Work work{*input.state, eval,   input.state->job(eval.namespace_(), eval.job_id()),
                       input.now,    input.placements_max, seeded, nullptr, {}, {}, {}, {}, {}};
     work.prefetch = &prefetch;
+    work.silent_nodes = input.silent_nodes;
+    const auto submitted = work.job;
+    if (work.job && !eval.annotate_plan()) work.job = version_to_run(work.state, work.job);
     // Not run by itself, whatever an evaluation of an earlier version was for. `job plan` asks as if one were launched.
     if (work.job && !eval.annotate_plan() && (model::is_periodic(*work.job) || model::is_parameterized(*work.job)))
         work.job = nullptr;
@@ -367,7 +375,7 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
         return failure(eval,
                        fmt::format("scheduler cannot handle '{}' evaluation reason", eval.triggered_by()));
     if (work.job && !eval.annotate_plan())
-        if (auto reason = dependency_hold(work.state, *work.job); !reason.empty())
+        if (auto reason = dependency_hold(work.state, *submitted); !reason.empty())
             return hold_for_dependencies(work, std::move(reason));
     const auto reservations = input.queue ? reservations_at(*input.queue, 0) : Reservations();
     const bool forecasts = input.prepare || (input.queue && input.queue->wants_forecast());
@@ -389,7 +397,10 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
     if (work.placer) {
         const auto scheduler = scheduler_of(*work.job, input.schedulers);
         if (!scheduler) return failure(eval, scheduler.error().message());
-        if (input.prepare) input.prepare(*work.placer);
+        if (input.prepare)
+            input.prepare(*work.placer);
+        else
+            work.placer->keep_capacity_for_replicas();
         work.placer->respect(reservations, input.now);
         try {
             (*scheduler)->run(work);

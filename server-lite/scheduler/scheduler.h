@@ -39,6 +39,7 @@ struct ScheduleInput {
     std::span<const Scheduler> schedulers = all_schedulers();
     const model::QueueContext* queue = nullptr;      // for a batch job: the reservations to respect
     std::function<void(Placer&)> prepare = nullptr;  // adjusts the placer before the scheduler runs
+    std::vector<std::string> silent_nodes = {};  // they have missed heartbeats, so other nodes are preferred
 };
 
 struct Decision {
@@ -87,6 +88,7 @@ struct Work {
     std::set<std::string> awaited_evals = {};  // delayed evaluations that a gang still needs
     const PrefetchGate* prefetch = nullptr;    // always set by schedule()
     bool earlier_version_blocked = false;      // its constraints are unknown to `placer`
+    std::span<const std::string> silent_nodes = {};
 };
 // `steer` may change each request before the placer gets it.
 using Steer = std::function<void(Placer&, PlaceRequest&)>;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // System and sysbatch jobs: one allocation of each group on every node that suits.
 #include "model/endings.h"
+#include "model/equal.h"
+#include "model/implied.h"
 #include "model/interruption.h"
 #include "model/job_compare.h"
 #include "model/status.h"
@@ -29,10 +31,27 @@ PlaceWish replacement(const model::TaskGroup& group, const AllocPtr& record) {
     return {record->alloc->name(), &group, record, StopWish{record, model::STOP_UPDATING, ""}, false};
 }
 
-// Unlike a constraint, an option that a plugin refuses is no request to leave the node. The update fails
-// there, and the old version keeps running.
-bool is_refused_update(const Work& work, const model::TaskGroup& group, const model::Node& node) {
-    return GroupFeasibility(*work.job, group, &work.state).only_plugin_refuses(node);
+// Returns true if a constraint that the user wrote excludes the node. Anything else that the node lacks, such
+// as a volume, a driver or a plugin option, is no request to leave it. The update fails there, and the old
+// version keeps running.
+bool is_taken_off(const model::Job& job, const model::TaskGroup& group, const model::Node& node) {
+    model::Job implied;
+    (*implied.add_task_groups() = group).clear_constraints();
+    model::add_implied_constraints(implied);
+    const auto excludes = [&](const auto& owner) {
+        return std::ranges::any_of(owner.constraints(), [&](const model::Constraint& constraint) {
+            const auto same = [&](const auto& other) { return model::same_message(other, constraint); };
+            return !check_constraint(constraint, node) &&
+                   std::ranges::none_of(implied.task_groups(0).constraints(), same);
+        });
+    };
+    return excludes(job) || excludes(group) || std::ranges::any_of(group.tasks(), excludes);
+}
+
+// Returns true if another allocation has the node's share of what must be distinct.
+bool lost_to_a_peer(const model::AllocationMetric& metric) {
+    return std::ranges::any_of(metric.constraint_filtered(),
+                               [](const auto& filter) { return filter.first.starts_with("distinct_"); });
 }
 
 // What becomes of one live allocation; its node needs no other.
@@ -68,7 +87,7 @@ void settle(Work& work, const Fallback& fallback, const model::TaskGroup& group,
         sorted.keep.emplace(alloc.id(), record);
         return;
     }
-    if (!work.placer->suits(group, *node, *record) && !is_refused_update(work, group, *node))
+    if (!work.placer->suits(group, *node, *record) && is_taken_off(*work.job, group, *node))
         return stop(model::STOP_NOT_NEEDED);
     if (model::group_update(*record->job, *work.job, group.name()) == model::GroupUpdate::InPlace)
         sorted.in_place.push_back(record);
@@ -109,7 +128,7 @@ Placing place_on(Work& work, VersionPlacers& placers, const PlaceWish& wish, con
     if (!option) {
         if (wish.stop) work.placer->restored(*wish.stop->alloc);
         if (metric.nodes_filtered() > 0 && metric.nodes_exhausted() == 0 &&
-            !(wish.stop && is_refused_update(work, *wish.group, *work.state.node(node_id))))
+            (!wish.stop || wish.earlier || lost_to_a_peer(metric)))
             return Placing::Unfit;
         add_failure(work, wish.group->name(), std::move(metric));
         return Placing::NoRoom;
@@ -124,36 +143,51 @@ Placing place_on(Work& work, VersionPlacers& placers, const PlaceWish& wish, con
     return Placing::Done;
 }
 
-// As many as the rollout allows; those without room do not hold the others up.
-void replace(Work& work, VersionPlacers& placers, const model::TaskGroup& group,
-             const std::vector<PlaceWish>& wishes, int64_t room) {
+// Returns true if the replacement is placed.
+bool replace(Work& work, VersionPlacers& placers, const PlaceWish& wish) {
+    auto& desired = work.desired[wish.group->name()];
+    const auto result = place_on(work, placers, wish, wish.previous->alloc->node_id());
+    if (result == Placing::Unfit) {
+        add_stop(work, *wish.previous, model::STOP_NOT_NEEDED);
+        desired.set_stop(desired.stop() + 1);
+        return false;
+    }
+    desired.set_destructive_update(desired.destructive_update() + 1);
+    if (wish.canary) desired.set_canary(desired.canary() + 1);
+    return result == Placing::Done;
+}
+
+// Replaces at most `most` allocations, as the budget allows. Those without room do not hold the others up.
+void replace_some(Work& work, VersionPlacers& placers, Rollout& rollout, const model::TaskGroup& group,
+                  const Sorted& sorted, int64_t most, bool canaries) {
+    if (sorted.replace.empty()) return;
+    std::set<std::string_view> leaving;
+    for (const auto& stop : work.out.plan.stops())
+        if (stop.reason() != model::STOP_MIGRATING) leaving.insert(stop.alloc_id());
+    StopBudget budget(work.state, *work.job, group, {StopOperation::Update, work.now}, leaving);
+    std::vector<AllocPtr> outdated;
+    std::ranges::transform(sorted.replace, std::back_inserter(outdated), &PlaceWish::previous);
+    budget.sort(outdated);
     auto& desired = work.desired[group.name()];
-    for (const auto& wish : wishes) {
-        if (room <= 0) {
+    for (const auto& record : outdated) {
+        auto wish = replacement(group, record);
+        wish.canary = canaries;
+        if (most <= 0 || !rollout.admits(group, budget, *record)) {
             desired.set_ignore(desired.ignore() + 1);
-            continue;
+        } else if (replace(work, placers, wish)) {
+            budget.take(*record);
+            --most;
         }
-        const auto result = place_on(work, placers, wish, wish.previous->alloc->node_id());
-        if (result == Placing::Unfit) {  // another has the node's share of what is to be distinct
-            add_stop(work, *wish.previous, model::STOP_NOT_NEEDED);
-            desired.set_stop(desired.stop() + 1);
-            continue;
-        }
-        desired.set_destructive_update(desired.destructive_update() + 1);
-        if (wish.canary) desired.set_canary(desired.canary() + 1);
-        if (result == Placing::Done) --room;
     }
 }
 
 // A node has room for one, so a canary takes the place of the old allocation; `canary` is a percentage of the
 // nodes to be updated. Answers how many canaries there are to be; 0: none, or they were promoted.
-int64_t replace_in_steps(Work& work, VersionPlacers& placers, const Rollout& rollout,
-                         const model::TaskGroup& group, Sorted& sorted) {
+int64_t replace_in_steps(Work& work, VersionPlacers& placers, Rollout& rollout, const model::TaskGroup& group,
+                         Sorted& sorted) {
     int64_t wanted = rollout.canaries(group, !sorted.replace.empty());
     if (wanted == 0) {
-        // After the deployment, nothing would trigger a next step for nodes that it has skipped.
-        replace(work, placers, group, sorted.replace,
-                rollout.succeeded() ? INT64_MAX : rollout.room(group, sorted.keep));
+        replace_some(work, placers, rollout, group, sorted, INT64_MAX, false);
         return 0;
     }
     if (!rollout.part_of(group.name()))
@@ -161,8 +195,7 @@ int64_t replace_in_steps(Work& work, VersionPlacers& placers, const Rollout& rol
     const auto there = std::ranges::count_if(sorted.keep, [&](const auto& one) {
         return one.second->alloc->deployment_status().canary() && rollout.tries(*one.second->alloc);
     });
-    for (auto& wish : sorted.replace) wish.canary = true;
-    replace(work, placers, group, sorted.replace, rollout.held() ? 0 : wanted - there);
+    replace_some(work, placers, rollout, group, sorted, wanted - there, true);
     return wanted;
 }
 
@@ -188,7 +221,7 @@ void replace_rejected(Work& work, VersionPlacers& placers, const Rollout& rollou
     desired.set_ignore(desired.ignore() -
                        std::erase_if(sorted.keep, [&](const auto& one) { return reject(one.second); }));
     std::erase_if(sorted.replace, [&](const PlaceWish& wish) { return reject(wish.previous); });
-    replace(work, placers, group, wishes, INT64_MAX);
+    for (const auto& wish : wishes) replace(work, placers, wish);
 }
 
 // Returns the nodes that should run the group, if it fits.

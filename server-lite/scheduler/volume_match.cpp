@@ -4,6 +4,7 @@
 #include "model/csi.h"
 #include "model/status.h"
 #include "model/volumes.h"
+#include "server-lite/state/job_diagnosis.h"
 
 namespace drover::server {
 
@@ -92,7 +93,14 @@ void VolumeMatch::set_name(const std::string& alloc_name) {
 std::string VolumeMatch::match_host(const Request& request, const model::Node& node, const NodeUsage& usage,
                                     Assigned& out) const {
     const auto& spec = *request.spec;
-    if (!request.claimed_node.empty() && request.claimed_node != node.id()) return "claimed on another node";
+    if (!request.claimed_node.empty() && request.claimed_node != node.id()) {
+        const auto holder = state_->node(request.claimed_node);
+        return fmt::format("{} {:.8}, which is {}", kClaimedElsewhere, request.claimed_node,
+                           !holder ? "purged"
+                           : holder->status() == model::kNodeStatusReady && !node_ready(*holder)
+                               ? "ineligible"
+                               : holder->status());
+    }
     if (const auto own = node.host_volumes().find(request.source); own != node.host_volumes().end())
         return own->second.read_only() && !spec.read_only() ? "read-only" : "";
     RowPtr<Volumes> volume;

@@ -21,10 +21,13 @@ drover_server_module(
     run_results.cpp
     runs.cpp
     scores.cpp
+    service_replicas.cpp
+    serving.cpp
     state.cpp
     state_store.cpp
+    stop_budget.cpp
+    stop_waits.cpp
     table_tree.cpp
-    template_restarts.cpp
     usage_report.cpp
     usage_series.cpp
 )

@@ -4,6 +4,7 @@
 #include <deque>
 
 #include "model/dependencies.h"
+#include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/state/attempts.h"
@@ -101,6 +102,42 @@ Result<model::DependencyStatus> evaluate_dependency(const State& state, const mo
     return status;
 }
 
+// Returns the service's versions that have got past their dependencies or stopped it, newest first.
+std::vector<JobPtr> deployed_versions(const State& state, const model::Job& job) {
+    if (job.type() != model::kJobTypeService) return {};
+    std::set<uint64_t> used;
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job),
+                         [&](const AllocPtr& record) { used.insert(record->job->job_modify_index()); });
+    for (const auto& deployment : state.job_deployments(job.namespace_(), job.id()))
+        used.insert(deployment->job_spec_modify_index());
+    auto versions = state.job_versions(job.namespace_(), job.id());
+    std::erase_if(versions, [&](const JobPtr& one) {
+        return !one->stop() && !one->stable() && !used.contains(one->job_modify_index());
+    });
+    return versions;
+}
+
+bool is_same_release(model::Job a, model::Job b) {
+    for (auto* job : {&a, &b}) {
+        job->clear_stop();
+        job->clear_dispatch_idempotency_token();  // empty in a submitted job, and absent in a reverted one
+    }
+    return !model::spec_changed(without_counts(std::move(a)), without_counts(std::move(b)));
+}
+
+// Returns true if the job only scales, starts or reverts to a version that has been deployed.
+bool was_deployed(const State& state, const model::Job& job) {
+    return std::ranges::any_of(deployed_versions(state, job), [&](const JobPtr& version) {
+        return !version->stop() && is_same_release(*version, job);
+    });
+}
+
+std::string unmet_dependencies(const State& state, const model::Job& job) {
+    if (job.dependencies().empty() || job.stop()) return {};
+    const auto summary = state.summary(job.namespace_(), job.id());
+    return summary ? model::describe_dependencies(*summary) : "";
+}
+
 const model::DependencyStatus* recorded_status(const SummaryPtr& summary,
                                                const model::JobDependency& dependency) {
     if (!summary) return nullptr;
@@ -111,16 +148,54 @@ const model::DependencyStatus* recorded_status(const SummaryPtr& summary,
 
 }  // namespace
 
+model::Job without_counts(model::Job job) {
+    for (auto& group : *job.mutable_task_groups()) group.clear_count();
+    return job;
+}
+
+JobPtr version_kept_running(const State& state, const model::Job& job) {
+    if (unmet_dependencies(state, job).empty()) return nullptr;
+    // Starting a job undoes its stop. But a new version of a stopped job must not bring the old one back.
+    for (const auto& version : deployed_versions(state, job)) {
+        if (version->version() >= job.version()) continue;
+        if (!version->stop()) return version;
+        const auto next = state.job_version(job.namespace_(), job.id(), version->version() + 1);
+        if (!next || !is_same_release(*version, *next)) break;
+    }
+    return nullptr;
+}
+
 std::string dependency_hold(const State& state, const model::Job& job) {
-    if (job.dependencies().empty() || job.stop()) return {};
-    const auto summary = state.summary(job.namespace_(), job.id());
-    return summary ? model::describe_dependencies(*summary) : "";
+    return version_kept_running(state, job) ? "" : unmet_dependencies(state, job);
+}
+
+JobPtr version_to_run(const State& state, const JobPtr& job) {
+    const auto kept = version_kept_running(state, *job);
+    const auto history = kept ? state.scaling.get(Jobs::key(*job)) : nullptr;
+    if (!history) return kept ? kept : job;
+    auto scaled = std::make_shared<model::Job>(*kept);
+    for (auto& group : *scaled->mutable_task_groups()) {
+        if (!history->groups().contains(group.name())) continue;
+        const auto& events = history->groups().at(group.name()).events();
+        const auto latest = std::ranges::find_if(events, &model::ScalingEvent::has_count);
+        if (latest != events.end() && latest->create_index() > kept->job_modify_index())
+            group.set_count(latest->count());
+    }
+    return scaled;
+}
+
+std::string deferred_update(const State& state, const model::Job& job) {
+    const auto kept = version_kept_running(state, job);
+    if (!kept) return {};
+    return fmt::format("version {} is {}; version {} keeps running", job.version(),
+                       unmet_dependencies(state, job), kept->version());
 }
 
 std::vector<JobPtr> jobs_awaiting_dependencies(const State& state) {
     std::vector<JobPtr> jobs;
     state.jobs.each_in(Jobs::ByStatus, model::kJobStatusPending, [&](const JobPtr& job) {
-        if (!dependency_hold(state, *job).empty()) jobs.push_back(job);
+        if (job->type() != model::kJobTypeService && !dependency_hold(state, *job).empty())
+            jobs.push_back(job);
     });
     return jobs;
 }
@@ -154,14 +229,16 @@ std::string_view job_outcome(const State& state, const JobId& id, const model::J
 Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,
                                                                   int64_t now) {
     std::vector<model::DependencyStatus> statuses;
-    if (job.dependencies().empty()) return statuses;
+    if (job.dependencies().empty() || was_deployed(state, job)) return statuses;
     const auto& ns = job.namespace_();
     const auto existing = state.job(ns, job.id());
     // A new job that nothing waits for cannot close a cycle. This keeps submitting a long chain linear.
     if (existing || !dependents_of(state, {ns, job.id()}).empty()) DROVER_CHECK(check_acyclic(state, job));
     const auto summary = state.summary(ns, existing ? job.id() : job.parent_id());
-    const bool runs_again = existing && (existing->stop() || existing->status() == model::kJobStatusDead);
-    const bool is_running = existing && state.job_of_live_alloc(ns, job.id());
+    const bool service = job.type() == model::kJobTypeService;  // each new version waits for the latest run
+    const bool runs_again =
+        existing && (service || existing->stop() || existing->status() == model::kJobStatusDead);
+    const bool is_running = existing && !service && state.job_of_live_alloc(ns, job.id());
     for (const auto& dependency : job.dependencies()) {
         // A new child inherits its parent's statuses, and an update keeps what is met. Once the other job
         // has been removed, only the record is left to go by.

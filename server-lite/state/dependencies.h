@@ -8,6 +8,13 @@ namespace drover::server {
 
 // Returns why dependencies keep the job from being scheduled, or an empty string if they do not.
 std::string dependency_hold(const State& state, const model::Job& job);
+// Returns the job itself or, while a service's update waits for its dependencies, the version that was
+// deployed before. That one has the counts to which the job has been scaled since.
+JobPtr version_to_run(const State& state, const JobPtr& job);
+// Returns that earlier version as it is stored, or null.
+JobPtr version_kept_running(const State& state, const model::Job& job);
+// Describes such an update, or returns an empty string.
+std::string deferred_update(const State& state, const model::Job& job);
 // Returns the jobs, in all namespaces, that will be scheduled once their dependencies are met.
 std::vector<JobPtr> jobs_awaiting_dependencies(const State& state);
 // Returns when the job was submitted or its last dependency was met, whichever is later.
@@ -20,6 +27,9 @@ std::string_view job_outcome(const State& state, const JobId& id, const model::J
 // cycles.
 Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,
                                                                   int64_t now);
+
+// Returns a copy that compares equal to the job's scaled versions.
+model::Job without_counts(model::Job job);
 
 // Add a summary's waiting dependencies to State::dependents, and remove them.
 void index_dependencies(State& state, const model::JobSummary& summary);

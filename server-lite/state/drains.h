@@ -9,8 +9,5 @@ namespace drover::server {
 bool drains_last(const AllocRecord& record);
 // Returns true if the allocation has neither been stopped nor told to migrate.
 bool stays_on_node(const model::Allocation& alloc);
-// Returns how many allocations of this one's group may leave its node now. At most `max_parallel` may be
-// unavailable, and a replacement counts as that until its health is known.
-int64_t migration_slots(const State& state, const model::Allocation& alloc);
 
 }  // namespace drover::server

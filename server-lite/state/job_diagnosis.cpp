@@ -76,21 +76,12 @@ std::string filter_text(const model::AllocationMetric& metric, const std::string
     return fmt::format("{} (`drover job status` shows why)", join(unhealthy, " or "));
 }
 
-std::string placement_obstacles(const model::AllocationMetric& metric) {
-    if (!metric.shortages().empty() && metric.shortages(0).what() == kRestoreShortage)
-        return "waiting for the nodes that are missing since the restore";
-    std::vector<std::string> reasons;
-    for (const auto& limit : metric.quota_exhausted()) reasons.push_back("quota limit reached: " + limit);
-    for (const auto& [dimension, nodes] : metric.dimension_exhausted())
-        reasons.push_back(exhaustion_text(dimension));
-    // Constraints are the obstacle only if no node meets them.
-    if (reasons.empty())
-        for (const auto& [constraint, nodes] : metric.constraint_filtered())
-            reasons.push_back(fmt::format("{} node{} excluded by {}", nodes, nodes == 1 ? "" : "s",
-                                          filter_text(metric, constraint)));
-    std::ranges::sort(reasons);
-    if (!reasons.empty()) return join(reasons, "; ");
-    return metric.nodes_evaluated() == 0 ? "no eligible node is available" : "not enough capacity";
+Diagnosis diagnose_evaluation(const model::Evaluation& eval) {
+    std::vector<std::string> groups;
+    for (const auto& [group, metric] : eval.failed_tg_allocs())
+        groups.push_back(fmt::format("Cannot place group \"{}\": {}", group, placement_obstacles(metric)));
+    std::ranges::sort(groups);
+    return {Diagnosis::Cause::Placement, summary_line(join(groups, ". ")), eval.create_time()};
 }
 
 Diagnosis diagnose_placement(const State& state, const model::Job& job) {
@@ -103,11 +94,7 @@ Diagnosis diagnose_placement(const State& state, const model::Job& job) {
     }
     if (!blocked) return {};
     if (!latest) return {Diagnosis::Cause::Placement, "Waiting for capacity", job.submit_time()};
-    std::vector<std::string> groups;
-    for (const auto& [group, metric] : latest->failed_tg_allocs())
-        groups.push_back(fmt::format("Cannot place group \"{}\": {}", group, placement_obstacles(metric)));
-    std::ranges::sort(groups);
-    return {Diagnosis::Cause::Placement, summary_line(join(groups, ". ")), latest->create_time()};
+    return diagnose_evaluation(*latest);
 }
 
 Diagnosis diagnose_checks(const State& state, const model::Job& job) {
@@ -164,6 +151,29 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
 
 }  // namespace
 
+std::string placement_obstacles(const model::AllocationMetric& metric) {
+    if (!metric.shortages().empty() && metric.shortages(0).what() == kRestoreShortage)
+        return "waiting for the nodes that are missing since the restore";
+    std::vector<std::string> reasons;
+    for (const auto& limit : metric.quota_exhausted()) reasons.push_back("quota limit reached: " + limit);
+    for (const auto& [dimension, nodes] : metric.dimension_exhausted())
+        reasons.push_back(exhaustion_text(dimension));
+    // Constraints are the obstacle only if no node meets them.
+    if (reasons.empty())
+        for (const auto& [constraint, nodes] : metric.constraint_filtered())
+            reasons.push_back(fmt::format("{} node{} excluded by {}", nodes, nodes == 1 ? "" : "s",
+                                          filter_text(metric, constraint)));
+    std::ranges::sort(reasons);
+    for (const auto& shortage : metric.shortages())
+        for (const auto& found : shortage.found())
+            if (found.starts_with(kClaimedElsewhere) && !found.ends_with("is ready"))
+                return fmt::format(
+                    "{} is {}. Bring that node back, or give up the data with `drover volume claim delete`",
+                    shortage.what(), found);
+    if (!reasons.empty()) return join(reasons, "; ");
+    return metric.nodes_evaluated() == 0 ? "no eligible node is available" : "not enough capacity";
+}
+
 std::string summary_line(std::string_view text) {
     text = trim(text);
     auto line = valid_utf8(std::string(text.substr(0, kSummaryBytesMax)));
@@ -211,11 +221,16 @@ Diagnosis diagnose_job(const State& state, const model::Job& job, const model::J
 }
 
 Diagnosis diagnose_deployment(const State& state, const model::Deployment& deployment) {
-    return diagnose_latest(state, job_key(deployment.namespace_(), deployment.job_id()),
-                           [&](const AllocRecord& record) {
-                               return record.brief.deployment_id == deployment.id() &&
-                                      record.brief.client_status == model::kAllocClientFailed;
-                           });
+    auto found = diagnose_latest(state, job_key(deployment.namespace_(), deployment.job_id()),
+                                 [&](const AllocRecord& record) {
+                                     return record.brief.deployment_id == deployment.id() &&
+                                            record.brief.client_status == model::kAllocClientFailed;
+                                 });
+    for (const auto& eval : state.job_evals(deployment.namespace_(), deployment.job_id()))
+        if (found.description.empty() && eval->deployment_id() == deployment.id() &&
+            !eval->failed_tg_allocs().empty())
+            found = diagnose_evaluation(*eval);
+    return found;
 }
 
 }  // namespace drover::server

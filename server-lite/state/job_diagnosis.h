@@ -16,8 +16,13 @@ struct Diagnosis {
 
 // Explains `health`, which must be from the same state. For a parent job, explains its last run.
 Diagnosis diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health);
-// Returns the latest task failure among a deployment's allocations.
+// Returns the latest task failure among a deployment's allocations, or else a failed placement.
 Diagnosis diagnose_deployment(const State& state, const model::Deployment& deployment);
+
+// Begins the shortage of a sticky volume whose data is elsewhere.
+inline constexpr std::string_view kClaimedElsewhere = "claimed on another node,";
+// Summarizes why a placement failed.
+std::string placement_obstacles(const model::AllocationMetric& metric);
 
 // Returns the text as one line of limited length.
 std::string summary_line(std::string_view text);

@@ -9,6 +9,7 @@
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/runs.h"
+#include "server-lite/state/stop_budget.h"
 
 namespace drover::server {
 namespace {
@@ -49,12 +50,6 @@ int64_t add_group_counts(const model::Job& job, const model::TaskGroup& group, c
     health.set_unknown(health.unknown() + unknown);
     health.set_failed(health.failed() + failed);
     return shortfall - unknown - failed;
-}
-
-bool awaits_scheduling(const State& state, const model::Job& job) {
-    return std::ranges::any_of(state.job_evals(job.namespace_(), job.id()), [](const EvalPtr& eval) {
-        return eval->status() == model::kEvalStatusPending && eval->wait_until() == 0;
-    });
 }
 
 bool has_dependency(const SummaryPtr& summary, std::string_view status) {
@@ -101,11 +96,12 @@ void apply_outcome(std::string_view outcome, model::JobHealth& health) {
     }
 }
 
-model::JobHealth own_health(const State& state, const model::Job& job) {
+// `deferred`: the job is an earlier version, and the dependencies are those of the current one.
+model::JobHealth own_health(const State& state, const model::Job& job, bool deferred = false) {
     model::JobHealth health;
     if (model::is_periodic(job)) health.set_status("scheduled");
     if (model::is_parameterized(job)) health.set_status("on demand");
-    if (job.status() == model::kJobStatusPending && !dependency_hold(state, job).empty())
+    if (!deferred && job.status() == model::kJobStatusPending && !dependency_hold(state, job).empty())
         health.set_status("waiting");
     if (job.stop()) health.set_status("stopped");
     if (!health.status().empty()) return health;
@@ -138,6 +134,7 @@ model::JobHealth own_health(const State& state, const model::Job& job) {
             facts.missing -= indexes.cancelled_size();
     health.set_status(health_status(state, job, health, facts));
     if (summary && !summary->outcome().empty()) apply_outcome(summary->outcome(), health);
+    if (deferred) return health;
     if (has_dependency(summary, "waiting")) health.set_status("waiting");
     // The job did nothing wrong: a failure handler is skipped whenever its dependency succeeds.
     if (has_dependency(summary, "unsatisfiable")) health.set_status("skipped");
@@ -174,6 +171,8 @@ std::vector<ServicePtr> failing_services(const State& state, const model::Job& j
 }
 
 model::JobHealth job_health(const State& state, const model::Job& job) {
+    if (version_kept_running(state, job))
+        return own_health(state, *version_to_run(state, state.jobs.get(Jobs::key(job))), true);
     auto health = own_health(state, job);
     if (const auto summary = state.summary(job.namespace_(), job.id()))
         health.set_outcome(summary->outcome());

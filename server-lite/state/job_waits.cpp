@@ -2,30 +2,18 @@
 #include "server-lite/state/job_waits.h"
 
 #include "base/clock.h"
+#include "model/dependencies.h"
 #include "model/status.h"
 #include "model/template_errors.h"
-#include "model/template_restart.h"
 #include "server-lite/state/attempts.h"
-#include "server-lite/state/drains.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/job_diagnosis.h"
-#include "server-lite/state/template_restarts.h"
+#include "server-lite/state/stop_waits.h"
 
 namespace drover::server {
 namespace {
 
 using OptionalWait = std::optional<model::JobWait>;
-
-constexpr int64_t kWaitReportedAfterNs = kMinute;
-
-model::JobWait make_wait(const char* kind, std::string_view description, int64_t time,
-                         const std::string& alloc_id) {
-    model::JobWait wait;
-    wait.set_kind(kind);
-    wait.set_description(summary_line(description));
-    wait.set_time(time);
-    wait.set_alloc_id(alloc_id);
-    return wait;
-}
 
 void keep_longest(OptionalWait& longest, OptionalWait other) {
     if (other && (!longest || other->time() < longest->time())) longest = std::move(other);
@@ -135,43 +123,6 @@ OptionalWait longest_task_wait(const State& state, const model::Job& job, int64_
     return cause ? cause : longest;
 }
 
-bool reports_held_restart(const AllocPtr& record) {
-    for (const auto& [name, task] : record->alloc->task_states()) {
-        if (task.state() != model::kTaskStateRunning) continue;
-        int i = task.events_size() - 1;
-        for (; i >= 0 && task.events(i).type() != "Started"; --i)
-            if (task.events(i).display_message().starts_with(model::kRestartHeldPrefix)) return true;
-        // A task keeps only its latest events, so the report may have been dropped.
-        if (i < 0) return true;
-    }
-    return false;
-}
-
-OptionalWait held_template_change(const State& state, const model::Job& job, const model::TaskGroup& group,
-                                  int64_t now) {
-    if (!has_templates(group)) return {};
-    const auto restarts = unfinished_restarts(state, job, group);
-    if (std::ssize(restarts) < group.update().max_parallel()) return {};
-    for (const auto& [id, since] : restarts) {
-        const auto record = state.alloc(id);
-        const bool failed = record->brief.client_terminal || started_after_failure(*record->alloc);
-        if (!failed && (now - since < kWaitReportedAfterNs || is_serving(state, group, *record->alloc)))
-            continue;
-        const auto held = [&](const AllocPtr& peer) {
-            return !restarts.contains(peer->alloc->id()) && reports_held_restart(peer);
-        };
-        if (std::ranges::none_of(restart_peers(state, job, group), held)) return {};
-        const int64_t deadline = since + std::min(model::template_deadline(group), INT64_MAX - since);
-        return make_wait(
-            "template-held",
-            fmt::format("Allocation {:.8} is unhealthy after a template change. Other allocations of group "
-                        "{:?} keep the old data until it recovers, or until {} (template_deadline)",
-                        id, group.name(), format_rfc3339(deadline - deadline % kSecond)),
-            since, id);
-    }
-    return {};
-}
-
 OptionalWait failing_template(const State& state, const model::Job& job) {
     OptionalWait longest;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
@@ -194,31 +145,42 @@ OptionalWait failing_template(const State& state, const model::Job& job) {
     return longest;
 }
 
-// Reports a drain that has moved none of a service's allocations for a minute.
-OptionalWait stalled_drain(const State& state, const model::Job& job, int64_t now) {
+// Reports a new version of a service that its dependencies keep from being deployed.
+OptionalWait dependency_wait(const State& state, const model::Job& job) {
     if (job.type() != model::kJobTypeService) return {};
-    int64_t last_placed = 0;
-    std::map<std::pair<std::string, std::string>, AllocPtr> draining;  // one for each node and group
-    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
-        if (record->brief.terminal()) return;
-        last_placed = std::max(last_placed, record->brief.create_time);
-        if (const auto node = state.node(record->brief.node_id);
-            node && node->has_drain_strategy() && stays_on_node(*record->alloc) && !drains_last(*record))
-            draining[{node->id(), record->alloc->task_group()}] = record;
-    });
-    for (const auto& [key, record] : draining) {
-        const auto node = state.node(key.first);
-        const int64_t since = std::max(last_placed, node->drain_strategy().started_at());
-        if (now - since < kWaitReportedAfterNs || migration_slots(state, *record->alloc) > 0) continue;
-        return make_wait(
-            "drain-waiting",
-            fmt::format("Group {:?} cannot leave draining node {:?} before the deadline: allocations that "
-                        "are failed, starting or not placed use up migrate.max_parallel. Repair or revert "
-                        "the job, or replace failed ones with: drover job eval -force-reschedule {}",
-                        key.second, node->name(), job.id()),
-            since, record->alloc->id());
+    const auto hold = dependency_hold(state, job);
+    const auto text = hold.empty() ? deferred_update(state, job)
+                                   : fmt::format("version {} is {}; nothing is running", job.version(), hold);
+    if (text.empty()) return {};
+    const bool failed = model::dependencies_status(state.summaries.get(Jobs::key(job)).get()) ==
+                        model::kDependencyUnsatisfiable;
+    return make_wait(
+        failed ? "dependency-failed" : "dependency-waiting",
+        fmt::format("The deployment of {}. {}", text,
+                    failed ? "Repair that job, and then submit this one again"
+                           : "There is no deadline. To deploy now, submit the job without the dependency"),
+        job.submit_time(), "");
+}
+
+OptionalWait reschedule_wait(const State& state, const model::Job& job, int64_t now) {
+    OptionalWait longest;
+    for (const auto& record : failed_replicas(state, Jobs::key(job))) {
+        const auto eval = state.eval(record->alloc->followup_eval_id());
+        if (!eval || eval->status() != model::kEvalStatusPending || eval->wait_until() <= now) continue;
+        // The allocations that made a deployment fail stay failed.
+        if (const auto deployment = state.deployment(record->brief.deployment_id);
+            deployment && deployment->status() == model::kDeploymentFailed &&
+            !record->brief.healthy.value_or(false))
+            continue;
+        keep_longest(longest,
+                     make_wait("reschedule-waiting",
+                               fmt::format("Allocation {:.8} has failed, and will be replaced at {}. To "
+                                           "replace it now, run: drover job eval -force-reschedule {}",
+                                           record->brief.id,
+                                           format_rfc3339(eval->wait_until() / kSecond * kSecond), job.id()),
+                               eval->create_time(), record->alloc->id()));
     }
-    return {};
+    return longest;
 }
 
 OptionalWait skipped_launches(const State& state, const model::Job& job) {
@@ -238,28 +200,39 @@ OptionalWait skipped_launches(const State& state, const model::Job& job) {
 
 }  // namespace
 
+model::JobWait make_wait(const char* kind, std::string_view description, int64_t time,
+                         const std::string& alloc_id) {
+    model::JobWait wait;
+    wait.set_kind(kind);
+    wait.set_description(summary_line(description));
+    wait.set_time(time);
+    wait.set_alloc_id(alloc_id);
+    return wait;
+}
+
+bool has_templates(const model::TaskGroup& group) {
+    return std::ranges::any_of(group.tasks(),
+                               [](const model::Task& task) { return !task.templates().empty(); });
+}
+
 std::vector<model::JobWait> job_waits(const State& state, const model::Job& job, int64_t now) {
     std::vector<model::JobWait> waits;
     if (job.stop()) return waits;
-    OptionalWait held;
-    for (const auto& group : job.task_groups())
-        keep_longest(held, held_template_change(state, job, group, now));
-    if (held) waits.push_back(std::move(*held));
+    waits = stop_waits(state, job, now);
     if (auto wait = failing_template(state, job)) waits.push_back(std::move(*wait));
-    if (auto wait = stalled_drain(state, job, now)) waits.push_back(std::move(*wait));
+    if (auto wait = dependency_wait(state, job)) waits.push_back(std::move(*wait));
+    if (auto wait = reschedule_wait(state, job, now)) waits.push_back(std::move(*wait));
     if (auto wait = skipped_launches(state, job)) waits.push_back(std::move(*wait));
     if (auto wait = longest_task_wait(state, job, now)) waits.push_back(std::move(*wait));
     return waits;
 }
 
-std::vector<model::JobWait> job_and_run_waits(const State& state, const model::Job& job, int64_t now) {
-    auto waits = job_waits(state, job, now);
-    if (!model::is_periodic(job) && !model::is_parameterized(job)) return waits;
+std::optional<model::JobWait> longest_wait_of_runs(const State& state, const model::Job& job, int64_t now) {
+    if (!model::is_periodic(job) && !model::is_parameterized(job)) return {};
     OptionalWait longest;
     for (const auto& run : state.unfinished_children(job.namespace_(), job.id()))
         keep_longest(longest, longest_task_wait(state, *run, now));
-    if (longest) waits.push_back(std::move(*longest));
-    return waits;
+    return longest;
 }
 
 }  // namespace drover::server

@@ -2,13 +2,19 @@
 // Finds out what keeps a job from making progress. The result reveals nothing beyond the `read-job`
 // capability. Pure.
 #pragma once
+#include "base/clock.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
 // Returns at most one wait of each kind. `now` is in Unix ns.
 std::vector<model::JobWait> job_waits(const State& state, const model::Job& job, int64_t now);
-// Also returns the longest wait of a task in the runs of a periodic or parameterized job.
-std::vector<model::JobWait> job_and_run_waits(const State& state, const model::Job& job, int64_t now);
+// Returns the longest wait of a task in the runs of a periodic or parameterized job.
+std::optional<model::JobWait> longest_wait_of_runs(const State& state, const model::Job& job, int64_t now);
+
+inline constexpr int64_t kWaitReportedAfterNs = kMinute;
+model::JobWait make_wait(const char* kind, std::string_view description, int64_t time,
+                         const std::string& alloc_id);
+bool has_templates(const model::TaskGroup& group);
 
 }  // namespace drover::server

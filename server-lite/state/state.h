@@ -165,6 +165,8 @@ struct State {
     Table<std::shared_ptr<const QuotaUse>>
         stopping_use;  // by pair_key(namespace, node ID); see is_stopping()
 
+    Table<std::monostate> failed_replicas;  // see service_replicas.h
+
     Table<int64_t> stored_bytes;  // by namespace; see count_stored_bytes()
 
     Table<std::monostate> dependents;  // derived from the summaries; see dependencies.h

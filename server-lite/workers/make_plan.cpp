@@ -27,9 +27,16 @@ cluster::PlanOutcome make_plan(const Replica& replica, ServerMetrics& metrics,
     }
     try {
         const int64_t began = replica.runtime.mono_now();
-        auto decision =
-            schedule({state, eval, assignment.time(), replica.runtime.random(), assignment.contended(),
-                      replica.options.plan_placements_max, all_schedulers(), &assignment.queue()});
+        auto decision = schedule({state,
+                                  eval,
+                                  assignment.time(),
+                                  replica.runtime.random(),
+                                  assignment.contended(),
+                                  replica.options.plan_placements_max,
+                                  all_schedulers(),
+                                  &assignment.queue(),
+                                  nullptr,
+                                  {assignment.silent_nodes().begin(), assignment.silent_nodes().end()}});
         const int64_t spent = replica.runtime.mono_now() - began;
         share_time(decision.plan, spent);
         metrics.observe(ServerMetrics::scheduling(eval->type()), spent);

@@ -114,7 +114,7 @@ class Dependencies(unittest.TestCase):
                               (batch("x", web="any"), "name a batch or sysbatch job"),
                               (batch("x", template="any"), "name one of its child jobs"),
                               (batch("x", a="ok"), "expected success, failure or any"),
-                              (batch("x", a="any") | {"Type": "service"}, "a service job cannot have dependencies"),
+                              (batch("x", a="any") | {"Type": "system"}, "a system job cannot have dependencies"),
                               (batch("x") | {"Dependencies": [{"JobID": "a"}] * 2}, "listed twice"),
                               (batch("busy", a="any"), "already running")):
             for path in ("/v1/jobs", f"/v1/job/{spec['ID']}/plan"):

@@ -12,6 +12,7 @@ drover_test(NAME server PCH SERVER DEPS server-lite simulation jobspec
     server_namespaces_test.cpp
     server_nodes_test.cpp
     server_reads_test.cpp
+    server_routine_work_test.cpp
     server_run_access_test.cpp
     server_runs_test.cpp
     server_scaling_test.cpp

@@ -186,7 +186,7 @@ TEST_F(JobHealthTest, FailedCanaryIsAProblemThoughTheOldVersionRuns) {
     ASSERT_EQ(found.total(), 1);
     EXPECT_EQ(found.problems(0).kind(), "deployment-failed");
     EXPECT_EQ(found.problems(0).alloc_id(), canaries.front().id());
-    EXPECT_THAT(only_wait(), ::testing::HasSubstr("version 1 failed, so new allocations run version 0"));
+    EXPECT_THAT(only_wait(), ::testing::HasSubstr("Version 1 failed, so new allocations run version 0"));
 }
 
 TEST_F(JobHealthTest, PausedDeploymentIsAProblem) {

@@ -259,6 +259,8 @@ scrape_configs:
             "CertificateExpiring": ("nomad_agent_tls_cert_expiration_seconds", 700, "500x20"),
             "CAExpiring": ("nomad_agent_tls_ca_expiration_seconds", 700, "500x20"),
             "NodesDown": ('nomad_nomad_nodes{status="down"}', 0, "1x20"),
+            "Problem": ('nomad_nomad_problems{severity="warning"}', 0, "1x20"),
+            "CriticalProblem": ('nomad_nomad_problems{severity="critical"}', 0, "1x20"),
             "JobWaits": ("nomad_nomad_job_summary_queued", 0, "1x20"),
             "SchedulerBehind": ('nomad_nomad_broker_wait_time{quantile="0.9"}', 5, "20000x20"),
             "TaskRestarts": ("nomad_client_allocs_restart", 0, rises),

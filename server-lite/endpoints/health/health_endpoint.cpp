@@ -2,9 +2,11 @@
 // The ClusterHealth service: problems, utilization and plugin versions, filtered by the caller's ACL token.
 #include "base/clock.h"
 #include "model/status.h"
+#include "ports/metrics.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/endpoints/health/plugin_versions.h"
+#include "server-lite/endpoints/health/problem_metrics.h"
 #include "server-lite/endpoints/health/problems.h"
 #include "server-lite/endpoints/health/server_reporter.h"
 #include "server-lite/endpoints/health/utilization.h"
@@ -17,13 +19,14 @@ namespace {
 // times as long as it took, so scans use less than a tenth of a core however many dashboards are open.
 class JobProblemCache {
  public:
-    std::shared_ptr<const ProblemVector> get(const Replica& replica) {
+    std::shared_ptr<const ProblemVector> get(const Replica& replica, int64_t extra_reuse_ns = 0) {
         constexpr int64_t kReuseFactor = 10;
         constexpr int64_t kUnchangedReuseNs = 5 * kSecond;  // a wait becomes a problem as time passes
         const std::lock_guard lock(mutex_);
         const auto state = replica.store.snapshot();
         const auto began = replica.runtime.mono_now();
-        if (problems_ && began < reuse_until_ + (state->index == index_ ? kUnchangedReuseNs : 0))
+        if (problems_ &&
+            began < reuse_until_ + extra_reuse_ns + (state->index == index_ ? kUnchangedReuseNs : 0))
             return problems_;
         problems_ =
             std::make_shared<const ProblemVector>(find_job_problems(*state, replica.runtime.unix_now()));
@@ -55,37 +58,30 @@ class HealthService {
         if (!jobs && !nodes && !servers) return permission_denied();
         const auto leader = leader_();
         if (!leader) return no_leader_error();
-        const auto state = replica_.store.snapshot();
-        const auto now = replica_.runtime.unix_now();
-        const auto of_jobs = jobs ? cache_.get(replica_) : std::make_shared<const ProblemVector>();
-        const auto may_read = [&, read_job = acl::RequiredCapability::parse("read-job").value()](auto ns) {
-            return scope.caller().rights.may(read_job, ns);
-        };
-        auto of_nodes =
-            nodes ? find_node_problems(*state, leader->heartbeats.reports(), now, may_read) : ProblemVector();
-        if (nodes) add_silent_nodes(*state, leader->heartbeats, of_nodes);
-        auto of_region = find_region_problems(*state, replica_.region);
-        // Only a management token can set a level. Without ACLs, anyone could change it back.
-        if (endpoints_.resolver().enabled() && scope.caller().rights.management())
-            std::ranges::move(find_unisolated_teams(*state), std::back_inserter(of_region));
-        auto of_servers = servers ? server_problems(leader->health, now) : ProblemVector();
-        if (servers)
-            add_membership_problems(*state, replica_.region, replica_.log().peers(),
-                                    leader->federation.errors(), of_servers);
-
-        std::vector<const cluster::Problem*> visible;
-        for (const auto* found :
-             {&std::as_const(of_region), &std::as_const(of_servers), &std::as_const(of_nodes), of_jobs.get()})
-            for (const auto& problem : *found)
-                if (problem.job_id().empty() || scope.includes(problem.namespace_()))
-                    visible.push_back(&problem);
         cluster::ProblemsResponse response;
-        auto& list = *response.mutable_list();
-        rank_problems(std::move(visible), list);
+        auto& list = *response.mutable_list() =
+            find_problems(*leader, scope.caller().rights, jobs ? cache_.get(replica_) : nullptr,
+                          [&](const std::string& ns) { return scope.includes(ns); });
         if (!jobs) list.add_unchecked("jobs");
         if (!nodes) list.add_unchecked("nodes");
         if (!servers) list.add_unchecked("servers");
         return response;
+    }
+
+    void write_metrics(const acl::Permissions& rights, cluster::MetricsResponse& out) {
+        constexpr int64_t kReuseNs = 10 * kSecond;  // exporters ask every second
+        const auto leader = leader_();
+        if (!leader) return;
+        const auto read_job = acl::RequiredCapability::parse("read-job").value();
+        const auto list = find_problems(*leader, rights, cache_.get(replica_, kReuseNs),
+                                        [&](const std::string& ns) { return rights.may(read_job, ns); });
+        std::map<ports::MetricLabels, int64_t> counts;
+        for (const auto& one : list.problems())
+            ++counts[{{"kind", one.kind()},
+                      {"severity", one.severity()},
+                      {"namespace", one.namespace_()},
+                      {"subject", one.subject()}}];
+        for (const auto& [labels, count] : counts) ports::add_gauge(out, "nomad.problems", labels, count);
     }
 
     Result<cluster::UtilizationResponse> utilization(const cluster::UtilizationRequest& request) const {
@@ -122,9 +118,44 @@ class HealthService {
     }
 
  private:
-    static bool may(const ListFilter& scope, std::string_view capability) {
+    static bool may(const acl::Permissions& rights, std::string_view capability) {
         const auto required = acl::RequiredCapability::parse(capability);
-        return required && scope.caller().rights.may(*required);
+        return required && rights.may(*required);
+    }
+    static bool may(const ListFilter& scope, std::string_view capability) {
+        return may(scope.caller().rights, capability);
+    }
+
+    cluster::ProblemList find_problems(const Leader& leader, const acl::Permissions& rights,
+                                       std::shared_ptr<const ProblemVector> of_jobs,
+                                       const std::function<bool(const std::string&)>& includes) {
+        const bool nodes = may(rights, "node:read"), servers = may(rights, "operator:read");
+        const auto state = replica_.store.snapshot();
+        const auto now = replica_.runtime.unix_now();
+        if (!of_jobs) of_jobs = std::make_shared<const ProblemVector>();
+        const auto may_read = [&, read_job = acl::RequiredCapability::parse("read-job").value()](auto ns) {
+            return rights.may(read_job, ns);
+        };
+        auto of_nodes =
+            nodes ? find_node_problems(*state, leader.heartbeats.reports(), now, may_read) : ProblemVector();
+        if (nodes) add_silent_nodes(*state, leader.heartbeats, of_nodes);
+        auto of_region = find_region_problems(*state, replica_.region);
+        // Only a management token can set a level. Without ACLs, anyone could change it back.
+        if (endpoints_.resolver().enabled() && rights.management())
+            std::ranges::move(find_unisolated_teams(*state), std::back_inserter(of_region));
+        auto of_servers = servers ? server_problems(leader.health, now) : ProblemVector();
+        if (servers)
+            add_membership_problems(*state, replica_.region, replica_.log().peers(),
+                                    leader.federation.errors(), of_servers);
+
+        std::vector<const cluster::Problem*> visible;
+        for (const auto* found :
+             {&std::as_const(of_region), &std::as_const(of_servers), &std::as_const(of_nodes), of_jobs.get()})
+            for (const auto& problem : *found)
+                if (problem.job_id().empty() || includes(problem.namespace_())) visible.push_back(&problem);
+        cluster::ProblemList list;
+        rank_problems(std::move(visible), list);
+        return list;
     }
 
     static void add_visible(std::vector<cluster::GPUUtilization> gpus, const ListFilter& scope,
@@ -155,8 +186,8 @@ class HealthService {
 
 }  // namespace
 
-void register_health_endpoints(Endpoints& e, ServerReporter& reporter,
-                               const DutyRef<Leader>& current_leader) {
+ProblemMetrics register_health_endpoints(Endpoints& e, ServerReporter& reporter,
+                                         const DutyRef<Leader>& current_leader) {
     auto& service = e.own<HealthService>(e, reporter, current_leader);
     e.handle<cluster::ListRequest, cluster::ProblemsResponse>(
         {"ClusterHealth.Problems", RunOn::ReadPool},
@@ -167,6 +198,7 @@ void register_health_endpoints(Endpoints& e, ServerReporter& reporter,
     e.handle<cluster::ListRequest, cluster::PluginVersionsResponse>(
         {"ClusterHealth.PluginVersions", RunOn::ReadPool},
         [&service](auto request, auto done) { done(service.plugin_versions(*request)); });
+    return [&service](const auto& rights, auto& out) { service.write_metrics(rights, out); };
 }
 
 }  // namespace drover::server

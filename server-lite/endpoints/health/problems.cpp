@@ -9,15 +9,12 @@
 #include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/endpoints/health/plugin_problems.h"
 #include "server-lite/keyring/key_exchange.h"
-#include "server-lite/scheduler/fallback.h"
-#include "server-lite/state/canaries.h"
+#include "server-lite/scheduler/job_blockers.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
-#include "server-lite/state/job_waits.h"
 #include "server-lite/state/removals.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/runs.h"
 #include "tls/expiry.h"
 
 namespace drover::server {
@@ -59,70 +56,6 @@ class ProblemSubject {
     const model::Job* job_ = nullptr;
     const model::Node* node_ = nullptr;
 };
-
-void add_health_problem(const State& state, const model::Job& job, int64_t now,
-                        const ProblemSubject& subject) {
-    // A job with a retention stays for days after its end, and its failure is the submitter's concern.
-    constexpr int64_t kRetainedFailureShownNs = kHour;
-    const auto record = job.has_retention() && job.status() == model::kJobStatusDead
-                            ? latest_run_record(state, job.namespace_(), job.id())
-                            : nullptr;
-    if (record && now - record->finish_time() > kRetainedFailureShownNs) return;
-    const auto health = job_health(state, job);
-    const auto diagnosis = diagnose_job(state, job, health);
-    if (is_impaired(health.last_run_status()))
-        subject.add("run-failed", kSeverityCritical, diagnosis);
-    else if (health.status() == "failed")
-        subject.add("job-failed", record ? kSeverityWarning : kSeverityCritical, diagnosis);
-    else if (diagnosis.cause == Diagnosis::Cause::Check)
-        subject.add("check-failing",
-                    is_impaired(health.status()) && health.unhealthy() >= health.running() ? kSeverityCritical
-                                                                                           : kSeverityWarning,
-                    diagnosis);
-    else if (health.status() == "degraded")
-        subject.add("job-degraded", kSeverityWarning, diagnosis);
-    else if (diagnosis.cause != Diagnosis::Cause::None && diagnosis.cause != Diagnosis::Cause::Dependency)
-        subject.add("job-blocked", kSeverityWarning, diagnosis);
-}
-
-// Returns true if all canaries are healthy, and only an operator can promote them.
-bool needs_manual_promotion(const State& state, const model::Deployment& deployment) {
-    bool manual = false;
-    for (const auto& [name, group] : deployment.task_groups()) {
-        if (!awaits_promotion(group)) continue;
-        if (healthy_canaries(state, deployment, name) < group.desired_canaries()) return false;
-        manual = manual || !group.auto_promote();
-    }
-    return manual;
-}
-
-void add_job_problems(const State& state, const JobPtr& current, int64_t now, ProblemVector& out) {
-    const auto& job = *current;
-    const ProblemSubject subject(out, job);
-    const auto before = out.size();
-    add_health_problem(state, job, now, subject);
-    const auto deployment = state.latest_deployment(job.namespace_(), job.id());
-    if (!deployment || deployment->job_create_index() != job.create_index() ||
-        deployment->job_version() != job.version())
-        return;
-    if (model::deployment_active(deployment->status()) && needs_manual_promotion(state, *deployment))
-        subject.add("promotion-required", kSeverityWarning,
-                    fmt::format("The canaries of version {} are healthy and await promotion", job.version()),
-                    deployment->modify_time());
-    if (deployment->status() == model::kDeploymentPaused)
-        subject.add("deployment-paused", kSeverityWarning, held_update(state, current)->description(),
-                    deployment->modify_time());
-    if (deployment->status() != model::kDeploymentFailed) return;
-    const auto good = Fallback(state, current).version_in_use();
-    if (!good && out.size() > before) return;  // the other problem has the same cause
-    auto diagnosis = diagnose_deployment(state, *deployment);
-    diagnosis.time = deployment->modify_time();
-    diagnosis.description =
-        fmt::format("Version {}{}: {}", job.version(),
-                    good ? fmt::format(" failed, so new allocations run version {}", good->version()) : "",
-                    diagnosis.description.empty() ? deployment->status_description() : diagnosis.description);
-    subject.add("deployment-failed", kSeverityWarning, diagnosis);
-}
 
 std::string problem_time(int64_t unix_ns) {
     return format_rfc3339(unix_ns - unix_ns % kSecond);
@@ -210,17 +143,18 @@ void add_device_problems(const model::Node& node, const ProblemSubject& subject)
 
 ProblemVector find_job_problems(const State& state, int64_t now) {
     ProblemVector out = find_allocation_problems(state, now);
+    size_t forecasts = forecasts_per_report(state);
     state.jobs.each([&](std::string_view, const JobPtr& job) {
         // A parent stands for its finished runs.
         const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
                                   state.job(job->namespace_(), job->parent_id());
         if (job->stop() || finished_run) return;
-        add_job_problems(state, job, now, out);
-        for (const auto& wait : job_waits(state, *job, now))
-            ProblemSubject(out, *job).add(
-                wait.kind().c_str(), kSeverityWarning,
-                Diagnosis{
-                    .description = wait.description(), .time = wait.time(), .alloc_id = wait.alloc_id()});
+        for (const auto& blocker : job_blockers(state, job, job_health(state, *job), now, forecasts))
+            if (blocker.severity != JobBlocker::Routine)
+                ProblemSubject(out, *job).add(
+                    blocker.kind.c_str(),
+                    blocker.severity == JobBlocker::Critical ? kSeverityCritical : kSeverityWarning,
+                    blocker.cause);
     });
     return out;
 }

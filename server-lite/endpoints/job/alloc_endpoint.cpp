@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Alloc service, and the question whose turn it is to restart.
+// The Alloc service.
 #include "model/status.h"
-#include "proto/cluster/restart.pb.h"
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
-#include "server-lite/leader/rolling_restart.h"
 #include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/disconnect.h"
 
@@ -75,7 +73,7 @@ void alloc_stop(Replica& replica, const cluster::AllocStopRequest& r,
 
 }  // namespace
 
-void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& current_restarts) {
+void register_alloc_endpoints(Endpoints& e) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
@@ -124,18 +122,6 @@ void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& curre
                     bytes += alloc.size();
                 }
             return index != 0 ? index : s.table(TableId::Allocs);
-        });
-    e.write<TakeTurnRequest, TakeTurnResponse>(
-        "Restarts.TakeTurn", [&replica, current_restarts](auto r, auto done) {
-            const auto state = replica.store.snapshot();
-            if (const auto node = authenticate_node(*state, r->node_id(), r->secret_id()); !node)
-                return done(node.error());
-            const auto record = state->alloc(r->alloc_id());
-            if (!record || record->alloc->node_id() != r->node_id())
-                return done(make_error(Code::PermissionDenied, "allocation {} does not run on this node",
-                                       r->alloc_id()));
-            const auto restarts = current_restarts();
-            restarts ? restarts->take(r->alloc_id(), std::move(done)) : done(no_leader_error());
         });
     e.write<AllocStopRequest, AllocStopResponse>(
         "Alloc.Stop", bind_handler(alloc_stop, replica),

@@ -181,6 +181,10 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(
             Code::FailedPrecondition,
             "a job that is both periodic and parameterized needs feature level 2: upgrade all servers first");
+    if (!job.dependencies().empty() && job.type() == model::kJobTypeService &&
+        state::feature_level(state) < 4)
+        return make_error(Code::FailedPrecondition,
+                          "a service with dependencies needs feature level 4: upgrade all servers first");
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));

@@ -2,7 +2,7 @@
 // The lists of the Job service.
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
-#include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/job_blockers.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/job_waits.h"
@@ -68,17 +68,22 @@ Status job_list_with_health(const cluster::ListRequest& request, const State& st
                             int64_t now, cluster::JobListResponse& response) {
     DROVER_CHECK(job_list(request, state, scope, response));
     const auto read_job = acl::RequiredCapability::parse("read-job");
+    size_t forecasts = forecasts_per_report(state);
     for (auto& stub : *response.mutable_jobs()) {
         const auto job = state.job(stub.namespace_(), stub.id());
         auto& health = *stub.mutable_health();
         health = job_health(state, *job);
         if (!read_job || !scope.caller().rights.may(*read_job, stub.namespace_())) continue;
-        const auto diagnosis = diagnose_job(state, *job, health);
-        health.set_description(diagnosis.description);
-        health.set_alloc_id(diagnosis.alloc_id);
-        health.set_task(diagnosis.task);
-        for (auto& wait : job_and_run_waits(state, *job, now)) *health.add_waits() = std::move(wait);
-        if (auto wait = held_update(state, job)) *health.add_waits() = std::move(*wait);
+        for (const auto& [kind, severity, cause, is_wait] :
+             job_blockers(state, job, health, now, forecasts)) {
+            if (is_wait) {
+                *health.add_waits() = make_wait(kind.c_str(), cause.description, cause.time, cause.alloc_id);
+                continue;
+            }
+            health.set_description(cause.description);
+            health.set_alloc_id(cause.alloc_id);
+            health.set_task(cause.task);
+        }
     }
     return {};
 }

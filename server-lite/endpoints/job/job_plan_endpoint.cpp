@@ -97,6 +97,9 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     };
     if (const auto hold = dependency_hold(*copy, job); !hold.empty())
         warn("this plan ignores dependencies; the job would be " + hold);
+    if (const auto deferred = deferred_update(*copy, *copy->job(job.namespace_(), job.id()));
+        !deferred.empty())
+        warn("this plan ignores dependencies: " + deferred);
     // Not an error, because a token that only plans jobs needs no access to their volumes.
     if (const auto may = may_mount(resolver, *copy, request.write().auth_token(), job); !may)
         warn("this token cannot run the job: " + may.error().message());

@@ -10,6 +10,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/regions.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/health/problem_metrics.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/leader/leader.h"
 #include "server-lite/membership/known_servers.h"
@@ -180,6 +181,7 @@ void name_readable_namespaces(const State& state, const acl::Permissions& rights
 
 cluster::MetricsResponse collect_metrics(Replica& replica, TokenResolver& resolver, ServerMetrics& metrics,
                                          const DutyRef<Leader>& current_leader,
+                                         const ProblemMetrics& problem_metrics,
                                          const cluster::MetricsRequest& r) {
     const auto state = replica.store.snapshot();
     cluster::MetricsResponse out;
@@ -201,6 +203,7 @@ cluster::MetricsResponse collect_metrics(Replica& replica, TokenResolver& resolv
     metrics.write(out);
     if (is_exporter) metrics.write_job_timers(out);
     write_job_metrics(*state, rights, replica.options.config->telemetry(), out);
+    problem_metrics(rights, out);
     auto set = [&](const char* name, size_t value) { gauge(out, name, {}, static_cast<int64_t>(value)); };
     const auto queued = queues(current_leader);
     const auto& broker = queued.broker;
@@ -281,7 +284,8 @@ void set_config(Replica& replica, const DutyRef<Leader>& current_leader,
 }  // namespace
 
 void register_cluster_endpoints(Endpoints& e, const Membership& membership, ServerMetrics& metrics,
-                                const DutyRef<Leader>& current_leader) {
+                                const DutyRef<Leader>& current_leader,
+                                const ProblemMetrics& problem_metrics) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
@@ -333,8 +337,8 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
                                            });
     e.handle<MetricsRequest, MetricsResponse>(
         {"Cluster.Metrics", RunOn::ReadPool},
-        [&replica, &resolver, &metrics, current_leader](auto r, auto done) {
-            done(collect_metrics(replica, resolver, metrics, current_leader, *r));
+        [&replica, &resolver, &metrics, current_leader, problem_metrics](auto r, auto done) {
+            done(collect_metrics(replica, resolver, metrics, current_leader, problem_metrics, *r));
         });
     e.write<StatusRequest, WriteMeta>("Cluster.GarbageCollect", [current_leader](auto, auto done) {
         const auto term = current_leader();

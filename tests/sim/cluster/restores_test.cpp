@@ -359,7 +359,7 @@ TEST_F(RestoreRules, NodeThatReturnsAfterTheWaitDoesNotRepeatItsWork) {
 }
 
 TEST_F(RestoreRules, PreviewCountsAllocationsInBothDirections) {
-    web_.mutable_task_groups(0)->mutable_update()->set_max_parallel(3);
+    web_.mutable_task_groups(0)->mutable_update()->set_max_parallel(0);
     submit(web_);
     set_status(a_, "running");
     saved_ = current();

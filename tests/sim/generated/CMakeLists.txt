@@ -2,6 +2,7 @@
 drover_test(NAME cluster_sim_generated LABEL sim PCH SERVER TIMEOUT 900
   DEPS agent_alloc_machine server-lite simulation jobspec
   SRCS
+    availability.cpp
     client.cpp
     cluster.cpp
     convergence.cpp

@@ -3,8 +3,11 @@
 
 #include "agent/alloc/diff.h"
 #include "base/strings.h"
+#include "model/template_restart.h"
 #include "proto/cluster/cluster.pb.h"
+#include "proto/cluster/restart.pb.h"
 #include "proto/cluster/restore.pb.h"
+#include "tests/sim/generated/availability.h"
 
 namespace drover::server::sim::generated {
 
@@ -256,6 +259,38 @@ void Client::send_reports() {
         memory_.unsent.merge(*sent);
         send_reports();
     });
+}
+
+void Client::request_restart(const std::string& id, int64_t since) {
+    const auto is_running = [this, id] {
+        return runners.contains(id) && runners.at(id)->attempt.runs("main") &&
+               !runners.at(id)->attempt.stop_known;
+    };
+    if (!is_running() || !memory_.restarts_due.insert(id).second) return;
+    cluster::TakeTurnRequest request;
+    request.set_node_id(node_.id());
+    request.set_secret_id(node_.secret_id());
+    request.set_alloc_id(id);
+    const auto again = [this, id, since] {
+        memory_.restarts_due.erase(id);
+        request_restart(id, since);
+    };
+    const auto answered = [this, id, since, is_running, again](const cluster::TakeTurnResponse& response) {
+        if (!response.held_by().empty() || !is_running()) return after(2 * kSecond, again);
+        memory_.restarts_due.erase(id);
+        auto& attempt = runners.at(id)->attempt;
+        const auto state = servers_.state();
+        const auto job = state ? state->job("default", attempt.job_id) : nullptr;
+        ledger.note(fmt::format("  {} may restart", describe(attempt)));
+        if (const auto record = job && !job->stop() ? state->alloc(id) : nullptr;
+            record && !record->brief.terminal() &&
+            world.unix_now() < since + model::template_deadline(attempt.group()) / 2)
+            check_voluntary_stop(ledger, *job, attempt, since, world.unix_now());
+        attempt.stop_allowed = true;
+        attempt.restart_began_at = world.unix_now();
+        runners.at(id)->input(agent::alloc_event::Restart{{"main"}, "a template has changed"});
+    };
+    call<cluster::TakeTurnResponse>("Restarts.TakeTurn", request, answered, again);
 }
 
 // ---- the list of allocations

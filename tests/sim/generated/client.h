@@ -83,6 +83,10 @@ class Client {
     void warn_process(Attempt& attempt, Process& process);
     void exit_process(Attempt& attempt, Process& process, int64_t delay, int code);
 
+    // Restarts the main task once the servers permit it, as a template does that changed at `since`.
+    void request_restart(const std::string& id, int64_t since);
+    bool awaits_restart() const { return !memory_.restarts_due.empty(); }
+
     // For runners.
     void report(const model::Allocation& update);
     void on_ended(const std::string& id);
@@ -117,6 +121,7 @@ class Client {
     struct Memory {
         agent::StartGate gate;
         AllocList fetched;
+        std::set<std::string> restarts_due;
         std::map<std::string, model::Allocation> unsent;
         bool polling = false, contacted = false, sending = false;
         int64_t response_due = 0;

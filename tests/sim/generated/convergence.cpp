@@ -11,6 +11,7 @@ namespace {
 
 // Returns true if a service waits for an operator, or has tasks that keep failing.
 bool needs_operator(const State& state, const model::Job& job) {
+    if (!dependency_hold(state, job).empty() || version_kept_running(state, job)) return true;
     const auto deployment = state.latest_deployment("default", job.id());
     if (deployment && deployment->job_version() == job.version() &&
         deployment->status() != model::kDeploymentSuccessful) {
@@ -65,8 +66,12 @@ std::string unsettled(const Cluster& cluster) {
     if (!state) return "there is no leader";
     for (const auto& client : cluster.clients)
         if (const auto node = state->node(client.node().id());
-            !client.is_healthy() || !node || !node_ready(*node))
+            !client.is_healthy() || client.awaits_restart() || !node || !node_ready(*node))
             return client.node().name() + " is not ready";
+    for (const auto& client : cluster.clients)
+        for (const auto& [id, runner] : client.runners)
+            if (runner->attempt.runs() && runner->machine().wanted() != agent::Wanted::Run)
+                return describe(runner->attempt) + " is stopping";
     for (const auto& [id, attempt] : cluster.ledger.attempts) {
         const auto record = state->alloc(id);
         const bool active = record && !record->brief.client_terminal;
@@ -109,7 +114,7 @@ void repair(Cluster& cluster, User& user) {
 }
 
 void settle(Cluster& cluster, User& user, const std::string& invariant) {
-    constexpr int kRoundSeconds = 5, kSecondsMax = 3600;
+    constexpr int kRoundSeconds = 5, kSecondsMax = 3 * 3600;  // generated runs can take over an hour
     int calm = 0;
     for (int seconds = 0; seconds < kSecondsMax && calm < 3 && cluster.ledger.violation().empty();
          seconds += kRoundSeconds) {

@@ -103,6 +103,15 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"kill-leader", "revive-servers"},
 };
 
+// Some seeds run a service with several replicas beside waiting batch work, and mostly do this to it.
+const std::vector<std::vector<std::string_view>> kRoutineWork = {
+    {"edit job tasks broken?"},
+    {"edit job tasks broken", "wait s=20|60", "revert job"},
+    {"change-template job"},
+    {"crash-task job pick=0|1|2"},
+    {"drain node deadline=0|300", "wait s=20|60", "undrain node"},
+};
+
 class Generator {
  public:
     explicit Generator(uint64_t seed) : seed_(seed), random_(seed) {
@@ -112,6 +121,7 @@ class Generator {
         for (const size_t count = 2 + pick(5); operations_.size() < count;)
             if (const auto& steps = kOperations[pick(kOperations.size())]; suits(steps.back()))
                 operations_.push_back(steps);
+        if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());
         if (!crowded_) return;
         features_.push_back({"sbSB", "priority=20|50|80"});
         operations_.push_back({"stop job"});
@@ -124,10 +134,16 @@ class Generator {
         const auto fails_server = [](const auto& steps) { return steps[0] == "kill-leader"; };
         if (std::ranges::any_of(operations_, fails_server) && pick(4) == 0)
             scenario[0].settings["servers"] = "3";
+        if (routine_ && pick(3) == 0) {
+            types_["migration"] = 'b';
+            scenario.push_back(choose("run job=migration runs=4"));
+            operations_.push_back({"run job=migration runs=20|60 fails=0?", "edit job tasks"});
+        }
         for (size_t job = 0; job < jobs_; ++job) {
             scenario.push_back(choose_job(job_name(job)));
             if (pick(2) == 0) scenario.push_back(choose("wait s=2|6|15"));
         }
+        if (routine_) scenario.push_back(choose("wait s=25"));
         std::vector<Scenario> begun;
         for (size_t left = 8 + pick(18); left > 0; --left) {
             if (pick(6) > 0)
@@ -171,13 +187,24 @@ class Generator {
                                                            {'s', "service count=1|2|3"},
                                                            {'S', "system"},
                                                            {'B', "sysbatch runs=4|30|90"}};
+        if (routine_) types_.insert({{"a", "sssS"[pick(4)]}, {"b", 'b'}});
         const char type = types_.try_emplace(name, pick(3) > 0 ? usual_type_ : pick_type()).first->second;
         auto step = choose("run job=" + name + " type=" + kTypes.at(type));
+        if (routine_ && name == "b") {
+            step.settings["count"] = "6";
+            step.settings["memory"] = "600";
+        }
+        if (routine_ && name == "a") {
+            step.settings.merge(choose("run parallel=1|1|2 auto-revert? memory=100|600").settings);
+            if (type == 's') step.settings["count"] = std::to_string(2 + pick(3));
+        }
         for (const auto& feature : features_)
             if (feature.types.find(type) != std::string::npos && !step.has(std::string(feature.excludes)) &&
                 pick(4) > 0)
                 step.settings.merge(choose(std::string("run ").append(feature.settings)).settings);
         if (name == "a" || std::tolower(types_.at("a")) != 'b') step.settings.erase("needs");
+        if (routine_ && name == "a" && type == 's' && types_.contains("migration"))
+            step.settings["needs"] = "migration";
         if (crowded_) step.settings.try_emplace("memory", "900");
         return step;
     }
@@ -188,7 +215,7 @@ class Generator {
         Scenario steps;
         for (const auto pattern : operations_[pick(operations_.size())]) {
             auto& step = steps.emplace_back(pattern == "run job" ? choose_job(job) : choose(pattern));
-            if (step.has("job")) step.settings["job"] = job;
+            if (step.has("job") && step.text("job") != "migration") step.settings["job"] = job;
             if (step.has("node")) step.settings["node"] = node;
         }
         return steps;
@@ -199,6 +226,7 @@ class Generator {
     const size_t nodes_ = 1 + pick(3), jobs_ = 1 + pick(4);
     const char usual_type_ = pick_type();
     const bool crowded_ = pick(3) == 0, hurried_ = pick(2) == 0;
+    const bool routine_ = seed_ % 6 == 0;
     std::vector<JobFeature> features_;
     std::vector<std::vector<std::string_view>> operations_;
     std::map<std::string, char> types_;  // a job keeps its type

@@ -132,6 +132,7 @@ Process& Ledger::start(Attempt& attempt, const std::string& task, const std::str
         check_disk(attempt);
     }
     auto& process = attempt.processes.emplace_back(Process{task, task_id});
+    process.started_at = world_.unix_now();
     check_resources(attempt);
     return process;
 }
@@ -244,6 +245,7 @@ void Ledger::signal(Attempt& attempt, Process& process) {
 void Ledger::exit(const Attempt& attempt, Process& process, std::optional<int> code) {
     note(fmt::format("  {} {} exits with {}", describe(attempt), process.task, code.value_or(-1)));
     process.running = false;
+    process.ended_at = world_.unix_now();
     process.exit_code = code;
 }
 

@@ -19,6 +19,7 @@ struct Process {
     bool told_to_stop = false;  // by a stop signal, a preemption warning or a shutdown
     bool running = true;
     std::optional<int> exit_code = {};  // none after a power loss
+    int64_t started_at = 0, ended_at = 0;
 };
 
 // One allocation.
@@ -40,6 +41,9 @@ struct Attempt {
     bool stop_allowed = false, repeat_allowed = false;
     bool has_disk = false, inherited_disk = false;
     int64_t reported_at = 0;  // when the servers stored its end
+    int64_t taken_at = 0;     // when an update, a drain or a rolling restart last took it out of service
+    int64_t restart_began_at = 0;
+    bool was_healthy = false, stopped_by_hand = false;
 
     const model::TaskGroup& group() const { return *model::find_group(alloc->job(), alloc->task_group()); }
     bool runs(std::string_view task = "") const;  // any task by default
@@ -97,6 +101,7 @@ class Ledger {
 
     std::map<std::string, Attempt> attempts;   // by allocation ID
     std::map<std::string, JobIntent> intents;  // by job ID
+    bool nodes_have_left = false;              // a system job needs no replica on such a node
 
  private:
     void check_overlap(const Attempt& attempt, const Attempt& other, const std::string& task);

@@ -2,6 +2,7 @@
 #include "model/runs.h"
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/state/runs.h"
+#include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
 
 namespace drover::server::sim::generated {
@@ -82,6 +83,7 @@ void Observer::observe_allocs(const State& state) {
             ledger.note(fmt::format("    servers: {} v{} after {:.4} {} {} {}", describe(attempt),
                                     record->job->version(), alloc.previous_allocation(), status,
                                     alloc.desired_status(), alloc.desired_description()));
+        check_availability(ledger, state, before.get(), *record);
     });
     for (const auto& client : cluster_.clients) {
         if (!is_cut_off(state.node(client.node().id()).get())) continue;

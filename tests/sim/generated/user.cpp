@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/events.h"
 #include "jobspec/job.h"
+#include "model/template_restart.h"
 #include "proto/cluster/dispatch.pb.h"
 #include "proto/cluster/rollouts.pb.h"
 #include "proto/cluster/runs.pb.h"
 #include "proto/cluster/scaling.pb.h"
 #include "server-lite/state/runs.h"
+#include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
 
 namespace drover::server::sim::generated {
@@ -251,6 +253,12 @@ bool User::change_alloc(const Step& step) {
                 runner->machine().phase() == agent::AllocMachine::Phase::Live)
                 live.insert({runner->attempt.slot, {&client, runner.get()}});
     if (live.empty()) return false;
+    if (step.verb == "change-template") {
+        if (!model::uses_rolling_restart(live.begin()->second.second->attempt.group())) return false;
+        for (const auto& [slot, one] : live)
+            one.first->request_restart(one.second->attempt.id, cluster_.world.unix_now());
+        return true;
+    }
     if (step.verb == "resume-task") {
         for (const auto& [slot, one] : live)
             if (std::ranges::any_of(one.second->views(), &agent::TaskView::paused))
@@ -261,6 +269,7 @@ bool User::change_alloc(const Step& step) {
     auto& attempt = runner->attempt;
     attempt.stop_allowed = true;
     if (step.verb == "stop-alloc") {
+        attempt.stopped_by_hand = true;
         attempt.released |= attempt.unreachable || (step.has("force") && attempt.node_failed);
         cluster::AllocStopRequest request;
         request.set_alloc_id(attempt.id);
@@ -268,6 +277,7 @@ bool User::change_alloc(const Step& step) {
         return cluster_.call("Alloc.Stop", request);
     }
     if (!attempt.runs("main") || runner->machine().wanted() != agent::Wanted::Run) return false;
+    if (step.verb != "crash-task") attempt.restart_began_at = cluster_.world.unix_now();
     if (step.verb == "pause-task") runner->input(Pause{"main", true});
     if (step.verb == "crash-task")
         for (auto& process : attempt.processes)
@@ -291,6 +301,7 @@ bool User::change_alloc(const Step& step) {
 bool User::change_node(const Step& step) {
     auto& client = cluster_.clients[static_cast<size_t>(step.number("node")) % cluster_.clients.size()];
     const auto& node = client.node();
+    ledger_.nodes_have_left = true;
     if (step.verb == "partition" || step.verb == "reconnect")
         return client.set_partitioned(step.verb == "partition");
     if (step.verb == "power-off") return client.power_off();
@@ -365,7 +376,9 @@ bool User::restore() {
             if (attempt.job_id == id && attempt.reported_at == 0 && !snapshot_->alloc(alloc_id))
                 attempt.released = attempt.repeat_allowed = true;
     }
-    return cluster_.servers->restore(*snapshot_).has_value();
+    if (!cluster_.servers->restore(*snapshot_)) return false;
+    check_restored_services(ledger_, *before, *snapshot_, *cluster_.state());
+    return true;
 }
 
 }  // namespace drover::server::sim::generated

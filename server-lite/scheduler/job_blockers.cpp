@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/job_blockers.h"
+
+#include "model/status.h"
+#include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/forecast.h"
+#include "server-lite/scheduler/rollout.h"
+#include "server-lite/state/canaries.h"
+#include "server-lite/state/dependencies.h"
+#include "server-lite/state/job_health.h"
+#include "server-lite/state/job_waits.h"
+#include "server-lite/state/runs.h"
+
+namespace drover::server {
+namespace {
+
+std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
+                                         const model::JobHealth& health, int64_t now) {
+    // A job with a retention stays for days after its end, and its failure is the submitter's concern.
+    constexpr int64_t kRetainedFailureShownNs = kHour;
+    const auto record = job->has_retention() && job->status() == model::kJobStatusDead
+                            ? latest_run_record(state, job->namespace_(), job->id())
+                            : nullptr;
+    auto diagnosis = diagnose_job(state, *job, health);
+    const auto as = [&](const char* kind, JobBlocker::Severity severity) {
+        const bool dated = record && now - record->finish_time() > kRetainedFailureShownNs;
+        return JobBlocker{kind, dated ? JobBlocker::Routine : severity, diagnosis, false};
+    };
+    const bool by_check = diagnosis.cause == Diagnosis::Cause::Check;
+    if (is_impaired(health.last_run_status())) return as("run-failed", JobBlocker::Critical);
+    if (health.status() == "failed")
+        return as("job-failed", record ? JobBlocker::Warning : JobBlocker::Critical);
+    if (by_check && is_impaired(health.status()) && health.unhealthy() >= health.running())
+        return as("check-failing", JobBlocker::Critical);
+    const auto running = version_to_run(state, job);
+    if (const auto* down = health.status() == "running" ? nullptr : group_that_is_down(state, *running)) {
+        diagnosis.description = fmt::format("No allocation of group {:?} is serving{}{}", down->name(),
+                                            diagnosis.description.empty() ? "" : ". ", diagnosis.description);
+        return as("service-down", JobBlocker::Critical);
+    }
+    if (by_check) return as("check-failing", JobBlocker::Warning);
+    if (health.status() == "degraded") return as("job-degraded", JobBlocker::Warning);
+    if (diagnosis.cause == Diagnosis::Cause::None) return {};
+    return as("job-blocked",
+              diagnosis.cause == Diagnosis::Cause::Dependency ? JobBlocker::Routine : JobBlocker::Warning);
+}
+
+// Returns a sentence to append if a blocked batch job would not fit even after all other batch work has
+// ended.
+std::string lasting_obstacle(const State& state, const model::Job& job, int64_t now) {
+    const auto evals = state.job_evals(job.namespace_(), job.id());
+    const auto blocked = std::ranges::find(evals, model::kEvalStatusBlocked, &model::Evaluation::status);
+    if (blocked == evals.end()) return "";
+    const model::QueueContext alone;
+    const auto reason = queue_reason(
+        **blocked,
+        make_forecast(
+            {.state = std::make_shared<const State>(state), .eval = *blocked, .now = now, .queue = &alone},
+            job, **blocked));
+    return reason.kind == "never-fits" || reason.kind == "services"
+               ? ". Waiting will not help: " + reason.description
+               : "";
+}
+
+// Returns true if all canaries are healthy, and only an operator can promote them.
+bool needs_manual_promotion(const State& state, const model::Deployment& deployment) {
+    bool manual = false;
+    for (const auto& [name, group] : deployment.task_groups()) {
+        if (!awaits_promotion(group)) continue;
+        if (healthy_canaries(state, deployment, name) < group.desired_canaries()) return false;
+        manual = manual || !group.auto_promote();
+    }
+    return manual;
+}
+
+// `explained`: the job's health already shows a cause.
+std::optional<JobBlocker> deployment_blocker(const State& state, const JobPtr& job, bool explained) {
+    const auto latest = state.latest_deployment(job->namespace_(), job->id());
+    if (job->stop() || !latest || !is_of_version(*latest, *job)) return {};
+    Diagnosis diagnosis;
+    const auto as = [&](const char* kind, const std::string& description) {
+        return JobBlocker{
+            kind,
+            JobBlocker::Warning,
+            {.description = description, .time = latest->modify_time(), .alloc_id = diagnosis.alloc_id}};
+    };
+    const bool paused = latest->status() == model::kDeploymentPaused;
+    if (!paused && model::deployment_active(latest->status()) && needs_manual_promotion(state, *latest))
+        return as("promotion-required",
+                  fmt::format("The canaries of version {} are healthy and await promotion", job->version()));
+    if (!paused && latest->status() != model::kDeploymentFailed) return {};
+    const auto good = Fallback(state, job).version_in_use();
+    const auto fallback = good ? fmt::format(", so new allocations run version {}", good->version()) : "";
+    if (paused)
+        return as("deployment-paused",
+                  fmt::format("The deployment of version {} is paused{}. Run: drover deployment resume {:.8}",
+                              job->version(), fallback, latest->id()));
+    if (!good && explained) return {};
+    diagnosis = diagnose_deployment(state, *latest);
+    const auto& cause = diagnosis.description.empty() ? latest->status_description() : diagnosis.description;
+    if (!good) return as("deployment-failed", fmt::format("Version {}: {}", job->version(), cause));
+    return as("deployment-failed",
+              fmt::format("Version {} failed{}: {}. Submit a corrected job, or run: drover job revert {} {}",
+                          job->version(), fallback, cause, job->id(), good->version()));
+}
+
+}  // namespace
+
+size_t forecasts_per_report(const State& state) {
+    constexpr size_t kForecastsMax = 100, kNodeVisitsMax = 20'000;
+    return std::min(kForecastsMax, kNodeVisitsMax / (state.nodes.size() + 1));
+}
+
+QueueReason queue_reason(const model::Evaluation& eval, const model::Forecast& forecast) {
+    const auto quota = quota_forecast(eval);
+    if (quota.outcome() != model::Forecast::UNKNOWN && forecast.outcome() != model::Forecast::NEVER_FITS)
+        return {quota.outcome() == model::Forecast::QUOTA ? "quota" : "never-fits", quota.description()};
+    switch (forecast.outcome()) {
+        case model::Forecast::NEVER_FITS:
+            return {"never-fits", forecast.description()};
+        case model::Forecast::QUOTA:
+            return {"quota", forecast.description()};
+        case model::Forecast::SERVICES:
+            return {"services", "service or system jobs hold the capacity that it needs"};
+        case model::Forecast::LAPSED:
+            return {"capacity",
+                    "its reservation has lapsed, because work within a quota's guarantee keeps "
+                    "taking the capacity that it needs"};
+        default:
+            return {"capacity", forecast.estimated() ? "waiting for jobs that have no max_run_duration"
+                                                     : "waiting for other jobs to end"};
+    }
+}
+
+std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, const model::JobHealth& health,
+                                     int64_t now, size_t& forecasts_left) {
+    std::vector<JobBlocker> blockers;
+    if (auto blocker = health_blocker(state, job, health, now)) blockers.push_back(std::move(*blocker));
+    if (!blockers.empty() && blockers[0].cause.cause == Diagnosis::Cause::Placement &&
+        job->type() == model::kJobTypeBatch && forecasts_left > 0) {
+        --forecasts_left;
+        blockers[0].cause.description += lasting_obstacle(state, *job, now);
+    }
+    if (auto blocker = deployment_blocker(state, job, !blockers.empty()))
+        blockers.push_back(std::move(*blocker));
+    const auto add = [&](const model::JobWait& wait, JobBlocker::Severity severity) {
+        blockers.push_back(
+            {wait.kind(),
+             severity,
+             {.description = wait.description(), .time = wait.time(), .alloc_id = wait.alloc_id()}});
+    };
+    for (const auto& wait : job_waits(state, *job, now)) add(wait, JobBlocker::Warning);
+    // The run has a problem of its own.
+    if (const auto wait = longest_wait_of_runs(state, *job, now)) add(*wait, JobBlocker::Routine);
+    return blockers;
+}
+
+}  // namespace drover::server

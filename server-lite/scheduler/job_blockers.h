@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+// The one answer to what keeps a job from running as submitted. The cluster's problems, their metric, `job
+// status` and the web UI all show it. It reveals nothing beyond the `read-job` capability. Pure.
+#pragma once
+#include "proto/model/forecast.pb.h"
+#include "server-lite/state/job_diagnosis.h"
+
+namespace drover::server {
+
+struct JobBlocker {
+    enum Severity { Routine, Warning, Critical };  // a routine one is shown only with its job
+    std::string kind;                              // docs/operating/health.md lists them
+    Severity severity;
+    Diagnosis cause;
+    bool is_wait = true;  // false if it explains the job's health status
+};
+
+// Explaining a blocked batch job takes a forecast, which is expensive. Returns how many one report may make.
+size_t forecasts_per_report(const State& state);
+// `health` must be from the same state.
+std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, const model::JobHealth& health,
+                                     int64_t now, size_t& forecasts_left);
+
+// Why a blocked batch job waits. The queue shows this too.
+struct QueueReason {
+    std::string kind, description;
+};
+QueueReason queue_reason(const model::Evaluation& eval, const model::Forecast& forecast);
+
+}  // namespace drover::server

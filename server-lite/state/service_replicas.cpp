@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/state/service_replicas.h"
+
+#include "model/endings.h"
+#include "model/status.h"
+#include "server-lite/state/serving.h"
+
+namespace drover::server {
+namespace {
+
+std::string failed_replica_key(const AllocRecord& record) {
+    return pair_key(job_key(record.brief.ns, record.brief.job_id), record.brief.id);
+}
+
+}  // namespace
+
+std::vector<ServiceReplica> replicas_of(const State& state, const model::Job& job,
+                                        const model::TaskGroup& group) {
+    const bool per_node = model::runs_on_every_node(job.type());
+    std::vector<ServiceReplica> replicas;
+    std::map<AllocPtr, int64_t> restarts;
+    std::map<std::string_view, AllocPtr> newest;  // by name or node; live allocations take precedence
+    int64_t missing = group.count();
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        if (record->alloc.task_group() != group.name()) return;
+        if (const int64_t at = restart_time(*record)) restarts.emplace(latest_replacement(state, record), at);
+        if (!record->alloc->next_allocation().empty()) return;
+        const bool extra = !per_node && record->alloc->deployment_status().canary();
+        if (!record->brief.terminal()) replicas.push_back({.record = record, .extra = extra});
+        if (extra) return;
+        missing -= !record->brief.terminal();
+        const auto rank = [](const AllocPtr& one) {
+            return std::pair(!one->brief.terminal(), one->brief.create_index);
+        };
+        if (auto& known = newest[per_node ? record->brief.node_id : record->brief.name];
+            !known || rank(known) < rank(record))
+            known = record;
+    });
+    for (const auto& [place, record] : newest) {
+        if (!record->brief.terminal() || record->job->create_index() != job.create_index() ||
+            (record->brief.server_terminal && !model::lacks_successor(*record->alloc)))
+            continue;
+        const auto node = state.node(record->brief.node_id);
+        if (per_node ? node && node_ready(*node) : missing-- > 0) replicas.push_back({record});
+    }
+    for (auto& replica : replicas)
+        if (const auto found = restarts.find(replica.record); found != restarts.end())
+            replica.restarted_at = found->second;
+    return replicas;
+}
+
+std::vector<AllocPtr> outdated_allocs(const State& state, const model::Job& job) {
+    std::vector<AllocPtr> outdated;
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        if (!record->brief.terminal() && record->job &&
+            record->job->job_modify_index() != job.job_modify_index())
+            outdated.push_back(record);
+    });
+    return outdated;
+}
+
+const model::TaskGroup* group_that_is_down(const State& state, const model::Job& job) {
+    if (job.stop() || model::runs_to_completion(job.type())) return nullptr;
+    std::set<std::string_view> up, has_served;
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        const auto name = record->alloc.task_group();
+        if (up.contains(name) || !record->job) return;
+        if (!record->brief.terminal() && (is_serving(state, *record) || is_paused(*record->alloc)))
+            up.insert(name);
+        else if (!has_served.contains(name) && record->job->create_index() == job.create_index() &&
+                 record->brief.stop_reason != model::STOP_NOT_NEEDED &&
+                 record->alloc->next_allocation().empty() &&
+                 (record->brief.healthy.value_or(false) || served_until(state, record) != 0))
+            has_served.insert(name);
+    });
+    // A stable version has served, even if those allocations have been garbage-collected.
+    for (const auto& group : job.task_groups())
+        if (group.count() > 0 && !up.contains(group.name()) &&
+            (job.stable() || has_served.contains(group.name())))
+            return &group;
+    return nullptr;
+}
+
+bool is_failed_replica(const AllocRecord& record) {
+    const auto& alloc = record.brief;
+    return alloc.client_terminal && !alloc.over && !alloc.server_terminal &&
+           alloc.client_status == model::kAllocClientFailed && record.job &&
+           !model::runs_to_completion(record.job->type());
+}
+
+void index_failed_replica(State& state, const AllocRecord* before, const AllocRecord* after) {
+    if (after && is_failed_replica(*after))
+        state.failed_replicas.set(failed_replica_key(*after), {});
+    else if (before && is_failed_replica(*before))
+        state.failed_replicas.erase(failed_replica_key(*before));
+}
+
+std::vector<AllocPtr> failed_replicas(const State& state, const std::string& job) {
+    std::vector<AllocPtr> found;
+    state.failed_replicas.scan_prefix(job.empty() ? "" : pair_key(job, ""),
+                                      [&](std::string_view key, std::monostate) {
+                                          if (auto record = state.alloc(key.substr(key.rfind('\0') + 1)))
+                                              found.push_back(std::move(record));
+                                      });
+    return found;
+}
+
+}  // namespace drover::server

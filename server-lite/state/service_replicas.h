@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// The replicas of a service or system job's group. A replica is a chain of allocations that replace each
+// other. Pure.
+#pragma once
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+struct ServiceReplica {
+    AllocPtr record;           // the newest allocation; it has ended if the replica waits for a replacement
+    int64_t restarted_at = 0;  // by a rolling restart that it has not recovered from
+    bool extra = false;        // a service's canary, which runs beside the count
+};
+
+std::vector<ServiceReplica> replicas_of(const State& state, const model::Job& job,
+                                        const model::TaskGroup& group);
+// Returns the live allocations that do not run this version of the job.
+std::vector<AllocPtr> outdated_allocs(const State& state, const model::Job& job);
+// Returns a group that has served and has no serving replica now, or null.
+const model::TaskGroup* group_that_is_down(const State& state, const model::Job& job);
+
+// Returns true for a failed allocation of a service or system job that has been neither replaced nor stopped.
+bool is_failed_replica(const AllocRecord& record);
+// Updates State::failed_replicas. Either record may be null.
+void index_failed_replica(State& state, const AllocRecord* before, const AllocRecord* after);
+// Returns the failed replicas of the job with this key, or of all jobs.
+std::vector<AllocPtr> failed_replicas(const State& state, const std::string& job = "");
+
+}  // namespace drover::server

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tells from a client's reports whether an allocation of a service or system job is serving. Pure.
+#pragma once
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+// Returns true if a main task runs, no check that counts for updates is failing, and no stop has begun.
+bool is_serving(const State& state, const AllocRecord& record);
+// Returns true if, in addition, all its other tasks run or have finished.
+bool is_fully_up(const State& state, const AllocRecord& record);
+bool is_paused(const model::Allocation& alloc);
+// Returns whether a task's latest start follows a failure, of its own or of the previous allocation.
+bool started_after_failure(const model::Allocation& alloc);
+
+// Returns a lower bound on the time since the latest task start, whatever the client's clock says.
+int64_t min_uptime(const model::Allocation& alloc, int64_t now);
+// Returns how long a restarted allocation must be up to count as recovered.
+int64_t settle_time(const model::TaskGroup& group);
+// Returns when the allocation, or else its latest predecessor that has served, stopped serving; 0 if none
+// has.
+int64_t served_until(const State& state, AllocPtr record);
+
+// Returns when a rolling restart restarted the allocation, or 0 if it has recovered since.
+int64_t restart_time(const AllocRecord& record);
+AllocPtr latest_replacement(const State& state, AllocPtr record);
+
+}  // namespace drover::server

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/generated/availability.h"
+
+#include "base/clock.h"
+#include "model/gangs.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+constexpr int64_t kReportDelayMaxNs = 10 * kSecond;  // the servers cannot know of later events
+constexpr int64_t kEstablishedNs = 20 * kSecond;
+
+const Process* last_main(const Attempt& attempt) {
+    const auto found = std::find_if(attempt.processes.rbegin(), attempt.processes.rend(),
+                                    [](const Process& one) { return one.task == "main"; });
+    return found == attempt.processes.rend() ? nullptr : &*found;
+}
+
+// What the servers must know about one replica.
+struct ReplicaHistory {
+    bool may_serve = false;
+    int64_t served_until = 0;
+};
+
+std::map<std::string, ReplicaHistory> other_replicas(const Ledger& ledger, const Attempt& stopped,
+                                                     int64_t count, int64_t now) {
+    std::map<std::string, ReplicaHistory> replicas;
+    for (const auto& [id, other] : ledger.attempts) {
+        const auto* main = last_main(other);
+        if (!main || other.job_id != stopped.job_id || other.slot == stopped.slot ||
+            other.alloc->task_group() != stopped.alloc->task_group())
+            continue;
+        auto& replica = replicas[other.slot];
+        const bool taken = other.taken_at > main->started_at;
+        replica.may_serve |=
+            !taken && (main->running || other.node_failed || main->ended_at > now - kReportDelayMaxNs);
+        const bool crashed = !main->running && !main->told_to_stop && other.was_healthy &&
+                             main->ended_at - main->started_at > kEstablishedNs;
+        if ((taken || crashed) && other.index < count)
+            replica.served_until = std::max(replica.served_until, taken ? other.taken_at : main->ended_at);
+    }
+    return replicas;
+}
+
+int64_t memory_of(const AllocRecord& record) {
+    return model::comparable(record.alloc.whole().allocated_resources()).memory_mb;
+}
+
+// Returns true for a replica that has just failed for the first time, or has failed in its job's first
+// update.
+bool keeps_capacity(const State& state, const AllocRecord& ended, const Attempt& attempt, int64_t now) {
+    const auto job = state.job("default", attempt.job_id);
+    if (ended.brief.over || !job || job->job_modify_index() != ended.job->job_modify_index()) return false;
+    const auto deployment = state.latest_deployment("default", attempt.job_id);
+    if (deployment && (deployment->status() == model::kDeploymentFailed ||
+                       deployment->status() == model::kDeploymentPaused)) {
+        const auto first = state.job_version("default", attempt.job_id, 0);
+        return job->version() == 1 && deployment->job_version() == 1 && first->stable() &&
+               model::find_group(*first, ended.alloc.task_group());
+    }
+    const auto* main = last_main(attempt);
+    return main && main->exit_code == 1 && main->ended_at > now - 8 * kSecond &&
+           job->type() == model::kJobTypeService && !ended.alloc->has_reschedule_tracker();
+}
+
+// Checks that a new batch allocation leaves room for such replicas.
+void check_kept_capacity(Ledger& ledger, const State& state, const AllocRecord& placed) {
+    const auto node = state.node(placed.brief.node_id);
+    if (!node || !state.quotas.empty() || state.config().preemption_config().batch_scheduler_enabled())
+        return;
+    int64_t used = 0, kept = 0;
+    for (const auto& other : state.node_allocs(node->id())) {
+        if (other->brief.server_terminal || other->brief.create_index > placed.brief.create_index) continue;
+        if (!other->brief.client_terminal)
+            used += memory_of(*other);
+        else if (keeps_capacity(state, *other, ledger.attempt(*other->alloc, *other->job),
+                                placed.brief.create_time))
+            kept += memory_of(*other);
+    }
+    if (kept > 0)
+        ledger.check("a replica keeps its capacity", used + kept <= model::available(*node).memory_mb,
+                     std::string(placed.brief.name));
+}
+
+}  // namespace
+
+void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attempt, int64_t began,
+                          int64_t now) {
+    const auto* main = last_main(attempt);
+    if (!main || !main->running || main->told_to_stop || main->started_at > now - kReportDelayMaxNs ||
+        attempt.node_failed || attempt.canary ||
+        std::max(attempt.taken_at, attempt.restart_began_at) > main->started_at)
+        return;
+    const auto* group = model::find_group(job, attempt.alloc->task_group());
+    if (!group || group->update().max_parallel() == 0 || model::recovers_together(job, group->name())) return;
+    attempt.taken_at = now;
+    int64_t down = 1, serving = 0;
+    for (const auto& [slot, replica] : other_replicas(ledger, attempt, group->count(), now)) {
+        serving += replica.may_serve;
+        down += !replica.may_serve && replica.served_until >= began;
+    }
+    if (job.type() == model::kJobTypeService || !ledger.nodes_have_left)
+        ledger.check("stops share a budget", down <= group->update().max_parallel(), describe(attempt));
+    if (group->count() > 1) ledger.check("the last serving replica stays", serving > 0, describe(attempt));
+}
+
+void check_restored_services(Ledger& ledger, const State& before, const State& saved, const State& after) {
+    for (const auto& [id, attempt] : ledger.attempts) {
+        const auto record = before.alloc(id);
+        const auto job = saved.job("default", attempt.job_id);
+        const auto deployment = saved.latest_deployment("default", attempt.job_id);
+        if (!record || record->brief.terminal() || !job || !job->stable() || !deployment ||
+            deployment->status() != model::kDeploymentSuccessful || attempt.canary || attempt.node_failed ||
+            record->job->create_index() != job->create_index() ||
+            record->job->job_modify_index() < job->job_modify_index())
+            continue;
+        if (const auto* group = model::find_group(*job, record->alloc.task_group());
+            group && group->gang().empty())
+            ledger.check("a restore rolls back in steps", after.alloc(id) != nullptr, describe(attempt));
+    }
+}
+
+void check_availability(Ledger& ledger, const State& state, const AllocRecord* before,
+                        const AllocRecord& after) {
+    const auto job = state.job("default", after.brief.job_id);
+    if (!job || job->stop()) return;
+    if (!before && job->type() == model::kJobTypeBatch && after.brief.create_index > state.restored)
+        check_kept_capacity(ledger, state, after);
+    auto& attempt = ledger.attempt(*after.alloc, *after.job);
+    attempt.was_healthy = after.brief.healthy.value_or(false);
+    if (!before || before->brief.terminal() || before->alloc->desired_transition().migrate() ||
+        model::runs_to_completion(job->type()))
+        return;
+    if (const auto next = state.alloc(after.alloc->next_allocation());
+        after.brief.stop_reason == model::STOP_UPDATING) {
+        ledger.check("an update replaces what it stops",
+                     next || !job->task_groups(0).gang().empty() || after.brief.client_terminal ||
+                         job->task_groups(0).update().max_parallel() == 0,
+                     describe(attempt));
+        if (!next) return;
+        const auto deployment = state.deployment(next->brief.deployment_id);
+        const int64_t now = next->brief.create_time;
+        return check_voluntary_stop(ledger, *next->job, attempt, deployment ? deployment->create_time() : now,
+                                    now);
+    }
+    // A drain that reaches its deadline ends in the same log entry.
+    if (const auto node = state.node(after.brief.node_id);
+        after.alloc->desired_transition().migrate() && !attempt.stopped_by_hand && node &&
+        node->has_drain_strategy() && job->job_modify_index() < after.brief.modify_index)
+        check_voluntary_stop(ledger, *job, attempt, node->drain_strategy().started_at(),
+                             after.brief.modify_time);
+}
+
+}  // namespace drover::server::sim::generated

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+// Checks that updates, drains and rolling restarts leave a service's other replicas running.
+#pragma once
+#include "server-lite/state/state.h"
+#include "tests/sim/generated/ledger.h"
+
+namespace drover::server::sim::generated {
+
+// Checks a change of an allocation on the servers. `before` is null for a new one.
+void check_availability(Ledger& ledger, const State& state, const AllocRecord* before,
+                        const AllocRecord& after);
+// Checks that a restore leaves rolling an update back to a deployment.
+void check_restored_services(Ledger& ledger, const State& before, const State& saved, const State& after);
+// Checks a stop at `now` by an operation that began at `began`.
+void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attempt, int64_t began,
+                          int64_t now);
+
+}  // namespace drover::server::sim::generated
