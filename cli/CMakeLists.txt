@@ -48,6 +48,7 @@ drover_room(NAME cli PCH FULL
     job/outage.cpp
     job/plain_error.cpp
     job/queue_command.cpp
+    job/restart_pacer.cpp
     job/run_commands.cpp
     job/run_ref.cpp
     job/wait_reporter.cpp
@@ -56,6 +57,7 @@ drover_room(NAME cli PCH FULL
     namespace/quota_commands.cpp
     namespace/quota_text.cpp
     namespace/usage_command.cpp
+    node/drain_preview.cpp
     node/image_commands.cpp
     node/node_access_commands.cpp
     node/node_config.cpp

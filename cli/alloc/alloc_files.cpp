@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "cli/alloc/alloc_pick.h"
 #include "cli/alloc/frames.h"
+#include "cli/framework/job_or_id.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
 
@@ -129,7 +130,7 @@ struct LogTarget {
 
 std::optional<LogTarget> pick_log_target(Invocation& in, api::Client& client) {
     LogTarget target;
-    if (in.on("job"))
+    if (in.on("job") || names_job<model::AllocationListStub>(client, in.args[0], "/v1/allocations"))
         target.alloc = pick_alloc_of_job(in, client, in.args[0], in.on("f"));
     else
         target.alloc = pick_alloc(in, client, in.args[0]);

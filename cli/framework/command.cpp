@@ -102,6 +102,10 @@ std::string unknown_word(std::string_view word, std::string_view prefix) {
             command.name.substr(prefix.size()).find(' ') == std::string_view::npos)
             known.emplace_back(command.name.substr(prefix.size()));
     auto close = closest(word, known);
+    constexpr std::pair<std::string_view, std::string_view> kSynonyms[] = {
+        {"list", "status"}, {"ls", "list"}, {"delete", "purge"}, {"rm", "delete"}, {"rollback", "revert"}};
+    for (const auto& [typed, meant] : kSynonyms)
+        if (word == typed && std::ranges::count(known, meant) > 0) close = std::string(meant);
     if (size_t used = 0; prefix.empty() && find_command({"job", std::string(word)}, used) && used == 2)
         close = fmt::format("job {}", word);
     return fmt::format("\nUnknown command \"{}{}\".{}", prefix, word,

@@ -7,6 +7,8 @@
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/outage.h"
+#include "cli/job/restart_pacer.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -33,11 +35,12 @@ class JobRestart {
         size_t failed = 0;
         for (size_t first = 0; first < allocs->size(); first += size) {
             if (first > 0 && !pause(wait_ns)) return kExitError;
+            if (paced_) size = next_batch_size(std::span(*allocs).subspan(first));
             const size_t now =
                 restart_batch(std::span(*allocs).subspan(first, std::min(size, allocs->size() - first)));
             failed += now;
-            if (now == 0 || first + size >= allocs->size()) continue;
-            if (in_.text("on-error") == "fail" ||
+            if (size > 0 && (now == 0 || first + size >= allocs->size())) continue;
+            if (paced_ || in_.text("on-error") == "fail" ||
                 (!in_.on("yes") && !confirm("Continue with the remaining allocations?")))
                 return fail(in_, "Job restart stopped. Allocations remaining: {}",
                             allocs->size() - first - size);
@@ -92,7 +95,38 @@ class JobRestart {
         std::ranges::sort(allocs, {}, [](const Stub& one) {
             return std::pair(one.task_group(), model::alloc_index(one.name()));
         });
+        if (!in_.given("batch-size") && !model::runs_to_completion(job.type()))
+            DROVER_CHECK(begin_pacing(allocs));
         return allocs;
+    }
+
+    // Puts the allocations that are not healthy first.
+    Status begin_pacing(std::vector<Stub>& allocs) {
+        std::set<std::string> healthy;
+        for (const auto& alloc : allocs) {
+            const auto progress = pacer_.progress(alloc.id());
+            if (!progress && (paced_ || is_transient_error(progress.error()))) return progress.error();
+            if (!progress)
+                return in_.io.error_line("Warning: the servers are too old to check health between restarts"),
+                       Status();
+            paced_ = true;
+            if (progress->status() == "healthy") healthy.insert(alloc.id());
+        }
+        std::ranges::stable_partition(allocs, [&](const Stub& one) { return !healthy.contains(one.id()); });
+        return {};
+    }
+
+    // Returns how many of the allocations have got their turn. After an error, which it reports, that is 0.
+    size_t next_batch_size(std::span<const Stub> rest) {
+        if (const auto turn = pacer_.wait_for_turn(rest[0].id()); !turn)
+            return in_.io.error_line(
+                       fmt::format("Allocation {}: {}", id(rest[0].id()), turn.error().message())),
+                   0;
+        size_t size = 1;
+        for (; size < rest.size() && rest[size].task_group() == rest[0].task_group(); ++size)
+            if (const auto refusal = pacer_.request_turn(rest[size].id()); !refusal || !refusal->empty())
+                break;
+        return size;
     }
 
     // Restarts a batch of allocations, and returns how many of them failed to restart.
@@ -103,6 +137,7 @@ class JobRestart {
         size_t failed = 0;
         for (size_t i = 0; i < batch.size(); ++i) {
             if (results[i]) results[i] = wait_until_running(batch[i]);
+            if (results[i] && paced_) results[i] = pacer_.wait_until_healthy(batch[i].id());
             if (results[i]) continue;
             ++failed;
             in_.io.error_line(
@@ -180,6 +215,8 @@ class JobRestart {
             } else if (alloc.client_status() == model::kAllocClientRunning &&
                        (followed != before.id() || has_restarted(before, alloc))) {
                 return {};
+            } else if (paced_ && alloc.client_status() == model::kAllocClientPending) {
+                return {};  // it has stopped, and the wait for its health has a deadline
             }
         }
     }
@@ -199,6 +236,8 @@ class JobRestart {
     const JobName& job_;
     const api::QueryParams scope_;
     const std::vector<std::string> tasks_;
+    RestartPacer pacer_{client_, scope_, [this](std::string_view text) { output(text); }};
+    bool paced_ = false;
 };
 
 int job_restart(Invocation& in) {
@@ -237,10 +276,14 @@ std::vector<Command> job_restart_commands() {
          .synopsis = "Restarts a job's allocations in batches",
          .usage = "[options] <job>",
          .description = "Restarts the tasks of running allocations in place, or replaces the allocations "
-                        "with -reschedule. Each batch must be running again before the next one begins. If "
-                        "the command is interrupted, the remaining allocations are not restarted.",
+                        "with -reschedule. A service or system job restarts at the pace of its update block, "
+                        "and the command exits with 1 at the first allocation that does not become healthy. "
+                        "With -batch-size, each batch must only be running again. If the command is "
+                        "interrupted, the remaining allocations are not restarted.",
          .flags = {{"all-tasks", kBool, "Also restart tasks that have finished."},
-                   {"batch-size", kText, "The allocations per batch, as a number or a percentage.", "1"},
+                   {"batch-size", kText,
+                    "The allocations per batch, as a number or a percentage. Overrides the update block.",
+                    "1"},
                    {"batch-wait", kText, "The delay between batches, or \"ask\" to prompt.", "0s"},
                    {"group", kList, "Restart only this group's allocations."},
                    {"task", kList, "Restart only this task."},

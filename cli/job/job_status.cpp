@@ -162,7 +162,9 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
     title("Dependencies");
     in_.io.line(table(rows));
     const auto status = model::dependencies_status(&facts.summary);
-    if (status == model::kDependencyMet || facts.job.stop()) return;
+    // A service's wait is explained with its health.
+    if (status == model::kDependencyMet || facts.job.stop() || facts.job.type() == model::kJobTypeService)
+        return;
     in_.io.line(fmt::format("\nThe job is {}.", model::describe_dependencies(facts.summary)));
     if (status == model::kDependencyUnsatisfiable)
         in_.io.line("It will never run. To retry, run `drover job retry` on that job, and then on this one.");
@@ -177,8 +179,8 @@ void JobStatus::show_health(const model::Job& job) {
     if (!jobs || jobs->empty() || jobs->front().id() != job.id()) return;
     const auto& health = jobs->front().health();
     // Other sections explain why a job waits for capacity or a dependency.
-    const bool impaired =
-        !health.description().empty() && health.status() != "waiting" && health.status() != "skipped";
+    const bool impaired = !health.description().empty() && (health.status() != "waiting" || job.stable()) &&
+                          health.status() != "skipped";
     if (!impaired && health.waits().empty()) return;
     KeyValues pairs = {{"Health", health.status()}};
     if (!health.last_run_id().empty())
@@ -213,12 +215,19 @@ void JobStatus::show_children(const JobFacts& facts) {
     in_.io.line(table({{"Pending", "Running", "Dead"},
                        {std::to_string(children.pending()), std::to_string(children.running()),
                         std::to_string(children.dead())}}));
-    auto jobs = get_list<model::JobListStub>(client_, "/v1/jobs",
-                                             {{"prefix", job.id() + "/"}, {"namespace", job.namespace_()}});
-    std::vector<Row> rows = {{"ID", "Status"}};
+    const bool detailed = in_.io.out_is_terminal;  // scripts expect two columns
+    api::QueryParams query = {{"prefix", job.id() + "/"}, {"namespace", job.namespace_()}};
+    if (detailed) query.emplace_back("health", "true");
+    auto jobs = get_list<model::JobListStub>(client_, "/v1/jobs", query);
+    std::vector<Row> rows = {detailed ? Row{"ID", "Status", "Outcome", "Submit Date"} : Row{"ID", "Status"}};
     if (jobs)
-        for (const auto& child : *jobs)
-            if (child.parent_id() == job.id()) rows.push_back({child.id(), child.status()});
+        for (const auto& child : *jobs) {
+            if (child.parent_id() != job.id()) continue;
+            rows.push_back({child.id(), child.status()});
+            if (detailed)
+                rows.back().insert(rows.back().end(),
+                                   {child.health().outcome(), format_time(child.submit_time())});
+        }
     if (rows.size() == 1) {
         in_.io.line(parameterized ? "\nNo dispatched instances of parameterized job found"
                                   : "\nNo instances of periodic job found");

@@ -3,6 +3,7 @@
 #include "cli/framework/verb_flags.h"
 #include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
+#include "model/status.h"
 #include "proto/cluster/job_versions.pb.h"
 
 namespace drover::cli {
@@ -25,6 +26,13 @@ int job_start(Invocation& in) {
     if (!job.stop())
         return fail(in, "Job {} is not stopped. To restart its tasks, run `drover job restart`",
                     quoted(name->id));
+    if (model::Deployment last; client->get_message(job_path(name->id, "/deployment"), last, scope) &&
+                                last.status() == model::kDeploymentFailed &&
+                                last.job_version() + 1 == job.version())
+        in.io.error_line(
+            fmt::format("Warning: this starts version {0}, whose deployment failed. To run an earlier one, "
+                        "see `drover job history {1}`, and run: drover job revert {1} VERSION",
+                        last.job_version(), name->id));
     job.set_stop(false);
     job.clear_version_tag();
     request.set_policy_override(in.on("policy-override"));

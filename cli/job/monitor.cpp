@@ -10,6 +10,7 @@
 #include "cli/job/first_failure.h"
 #include "cli/job/queue_command.h"
 #include "cli/output/show.h"
+#include "model/dependencies.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -41,6 +42,7 @@ class EvalMonitor {
     };
     void show_change(const std::string& what, const std::vector<Change>& changes);
     void show_end(const model::Evaluation& eval);
+    Result<std::string> await_dependencies(const model::Evaluation& eval);
 
     Invocation& in_;
     api::Client& client_;
@@ -69,7 +71,8 @@ bool EvalMonitor::poll(const std::string& eval_id, model::Evaluation& eval) {
     bool same = reply->index() == seen_.index;
     seen_.index = reply->index();
     auto allocs = retry_while_unavailable([&] {
-        return get_list<model::AllocationListStub>(client_, fmt::format("/v1/evaluation/{}/allocations", eval_id));
+        return get_list<model::AllocationListStub>(client_,
+                                                   fmt::format("/v1/evaluation/{}/allocations", eval_id));
     });
     if (!allocs) return fail(in_, "Error reading allocations: {}", allocs.error().message()), false;
     show_changes(eval, *allocs);
@@ -166,6 +169,35 @@ std::optional<model::Deployment> EvalMonitor::ended_deployment(const model::Eval
     return deployment;
 }
 
+// Waits while dependencies keep a service from being deployed. Returns the ID of the evaluation that follows,
+// if any.
+Result<std::string> EvalMonitor::await_dependencies(const model::Evaluation& eval) {
+    const auto command = in_.command().name;
+    if ((command != "job run" && command != "job start" && command != "job revert") ||
+        eval.type() != model::kJobTypeService || eval.status() != model::kEvalStatusComplete ||
+        eval.status_description().empty())
+        return std::string();
+    const api::QueryParams scope = {{"namespace", eval.namespace_()}};
+    for (;; std::this_thread::sleep_for(std::chrono::milliseconds(500))) {
+        model::JobSummary summary;
+        DROVER_CHECK(retry_while_unavailable(
+            [&] { return client_.get_message(job_path(eval.job_id(), "/summary"), summary, scope); }));
+        if (summary.dependencies().empty()) return std::string();
+        const auto status = model::dependencies_status(&summary);
+        if (status == model::kDependencyMet) break;
+        if (status == model::kDependencyUnsatisfiable)
+            return make_error(Code::FailedPrecondition,
+                              "The deployment is {}. Repair that job, and then submit this one again.",
+                              model::describe_dependencies(summary));
+    }
+    DROVER_TRY(const auto evals,
+               get_list<model::Evaluation>(client_, job_path(eval.job_id(), "/evaluations"), scope));
+    for (const auto& next : evals)
+        if (next.triggered_by() == model::kTriggerJobRegister && next.create_index() > eval.create_index())
+            return next.id();
+    return std::string();
+}
+
 int EvalMonitor::run(std::string eval_id) {
     model::Evaluation eval;
     while (true) {
@@ -176,6 +208,9 @@ int EvalMonitor::run(std::string eval_id) {
             if (!poll(eval_id, eval)) return kExitError;
         } while (!model::eval_terminal(eval.status()));
         show_end(eval);
+        const auto released = await_dependencies(eval);
+        if (!released) return fail_text(in_, released.error().message());
+        if (!released->empty()) eval.set_next_eval(*released);
         if (eval.next_eval().empty()) break;
         if (eval.wait() > 0)
             headline(fmt::format("Monitoring next evaluation {} in {}", id(eval.next_eval()),
@@ -220,6 +255,19 @@ bool waits_for_promotion(const model::Deployment& deployment) {
     return by_hand && deployment.status() == model::kDeploymentRunning;
 }
 
+// Returns why the deployment stops no further allocation, or an empty string.
+std::string update_wait(api::Client& client, const model::Deployment& deployment) {
+    const auto jobs = get_list<model::JobListStub>(client, "/v1/jobs",
+                                                   {{"prefix", deployment.job_id()},
+                                                    {"namespace", deployment.namespace_()},
+                                                    {"per_page", "1"},
+                                                    {"health", "true"}});
+    if (!jobs || jobs->empty()) return "";
+    for (const auto& wait : jobs->front().health().waits())
+        if (wait.kind() == "update-waiting") return wait.description();
+    return "";
+}
+
 // The deployment that a failed one with auto_revert has led to; empty when none comes.
 std::string rollback_of(api::Client& client, const model::Deployment& failed) {
     constexpr int kTries = 20;
@@ -255,6 +303,9 @@ Result<std::string> monitor_deployment(Invocation& in, api::Client& client, cons
     bool verbose = id_length(in) == kFullId;
     bool failure_shown = false;
     bool promotion_asked = false;
+    constexpr int64_t kWaitReadIntervalNs = 10 * kSecond;
+    int64_t next_wait_read = mono_now() + kWaitReadIntervalNs;
+    std::string wait_shown;
     auto allocs_of = [&] {
         return get_list<model::AllocationListStub>(client, "/v1/deployment/allocations/" + deployment_id);
     };
@@ -281,6 +332,12 @@ Result<std::string> monitor_deployment(Invocation& in, api::Client& client, cons
             const auto text = allocs ? first_failure(in, client, *allocs, line_prefix) : "";
             failure_shown = !text.empty();
             if (failure_shown) printer.note(text);
+        }
+        if (mono_now() >= next_wait_read) {
+            next_wait_read = mono_now() + kWaitReadIntervalNs;
+            if (const auto wait = update_wait(client, deployment);
+                !wait.empty() && std::exchange(wait_shown, wait) != wait)
+                printer.note(fmt::format("{}{}", line_prefix, visible(wait)));
         }
         if (!promotion_asked && waits_for_promotion(deployment)) {
             promotion_asked = true;

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/node/drain_preview.h"
 #include "cli/node/node_self.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
@@ -134,7 +135,8 @@ int node_eligibility(Invocation& in) {
 }
 
 int node_drain(Invocation& in) {
-    int modes = (in.on("enable") ? 1 : 0) + (in.on("disable") ? 1 : 0) + (in.on("monitor") ? 1 : 0);
+    int modes = (in.on("enable") || in.on("dry-run") ? 1 : 0) + (in.on("disable") ? 1 : 0) +
+                (in.on("monitor") ? 1 : 0);
     if (modes != 1) return usage_error(in, "Specify one of -enable, -disable and -monitor");
     if (!in.on("self") && in.args.empty())
         return usage_error(in, "Specify a node by name or ID, or use -self for the agent's own node");
@@ -153,6 +155,8 @@ int node_drain(Invocation& in) {
         if (!node.has_drain_strategy()) return in.io.warn_line("No drain strategy set"), kExitOk;
         return DrainMonitor(in, *client, *id).run();
     }
+    if (in.on("dry-run")) return preview_drain(in, *client, *id);
+    if (in.on("enable") && !in.on("force")) warn_of_unmovable(in, *client, *id);
     auto verb = in.on("enable") ? "enable" : "disable";
     // Only a prefix leaves a doubt about which node is meant.
     if (!in.on("yes") && !in.on("self") && *id != in.args[0]) {
@@ -193,6 +197,7 @@ std::vector<Command> node_commands() {
          .flags = {{"enable", kBool, "Migrate the node's allocations and mark it ineligible."},
                    {"disable", kBool, "Cancel the drain."},
                    {"monitor", kBool, "Monitor the current drain without changing it."},
+                   {"dry-run", kBool, "List what a drain would move. Exits with 2 if a service cannot move."},
                    kSelf,
                    kYes,
                    {"deadline", kDuration, "Stop the remaining allocations after this time.", "1h"},

@@ -44,14 +44,19 @@ class OutputCopier {
         if (!added) return;
         source.logs.alloc_id = alloc.id();
         source.logs.task = task;
-        source.name = alloc.name();
+        // A service's allocations can share a name, and do not end.
+        source.name = watcher_.is_service() ? alloc.id() : alloc.name();
         source.node = alloc.node_name();
         source.subject = watcher_.subject_of(alloc);
         if (watcher_.has_several_indexes())
             source.label = for_terminal(fmt::format("[{}] ", watcher_.label_of(alloc)));
-        source.attempt = ++attempts_[{alloc.name(), task}];
+        source.attempt = ++attempts_[{source.name, task}];
         const std::lock_guard lock(mutex_);
         queued_.push_back(&source);
+        if (follow_ && watcher_.is_service() && queued_.size() + busy_.size() == kFollowedTasksMax + 1)
+            print_run_note(io_,
+                           fmt::format("Only {} tasks are followed. Select others with JOB[INDEXES] or -task",
+                                       kFollowedTasksMax));
         if (workers_.size() < (follow_ ? kFollowedTasksMax : 1)) workers_.emplace_back([this] { work(); });
         changed_.notify_all();
     }

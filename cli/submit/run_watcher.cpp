@@ -28,7 +28,35 @@ Status cancel_submitted_run(api::Client& client, const std::string& job_id) {
     return {};
 }
 
+Status RunWatcher::read_service() {
+    model::Job job;
+    DROVER_CHECK(client_.get_message(job_path(ref_.job_id), job));
+    DROVER_TRY(auto allocations,
+               get_list<model::AllocationListStub>(client_, job_path(ref_.job_id, "/allocations")));
+    const bool down = std::ranges::count(allocations, model::kAllocDesiredRun,
+                                         &model::AllocationListStub::desired_status) == 0;
+    // Leaves out what had been replaced or scaled away before it was first seen.
+    std::erase_if(allocations, [&](const auto& one) {
+        const bool current =
+            one.next_allocation().empty() && (one.desired_status() == model::kAllocDesiredRun || down);
+        return (!current &&
+                std::ranges::count(allocations_, one.id(), &model::AllocationListStub::id) == 0) ||
+               (!ref_.indexes.empty() &&
+                !std::ranges::binary_search(ref_.indexes, model::alloc_index(one.name())));
+    });
+    std::ranges::sort(allocations, {}, [](const auto& one) {
+        return std::tuple(one.task_group(), model::alloc_index(one.name()), one.create_index());
+    });
+    allocations_ = std::move(allocations);
+    has_several_groups_ = job.task_groups_size() > 1;
+    run_.set_ended(job.stop());
+    index_ = job.modify_index();
+    next_read_at_ = mono_now() + kSecond;
+    return {};
+}
+
 Status RunWatcher::read(int64_t wait_ns) {
+    if (service_) return read_service();
     const bool whole = ref_.indexes.empty();
     uint64_t index = index_;
     DROVER_TRY(auto run, get_run(client_, ref_.job_id, whole, &index, wait_ns / kMillisecond));
@@ -66,7 +94,8 @@ void RunWatcher::report_wait() {
         return one.client_status() == model::kAllocClientPending ||
                one.client_status() == model::kAllocClientRunning;
     };
-    if (run_.ended() || std::ranges::any_of(allocations_, is_placed)) return wait_reporter_.reset();
+    if (service_ || run_.ended() || std::ranges::any_of(allocations_, is_placed))
+        return wait_reporter_.reset();
     for (const auto& line : wait_reporter_.poll(client_, run_, io_.clock())) print_run_note(io_, line);
 }
 
@@ -77,6 +106,7 @@ bool RunWatcher::requeues(const std::string& group) {
 }
 
 void RunWatcher::report_repeats() {
+    if (service_) return;
     for (const auto& alloc : allocations_) {
         if (reported_allocs_.contains(alloc.id())) continue;
         std::string note;
@@ -97,7 +127,7 @@ void RunWatcher::report_repeats() {
 bool RunWatcher::has_several_indexes() const {
     int64_t indexes = 0;
     for (const auto& [status, count] : run_.counts()) indexes += count;
-    return indexes > 1;
+    return service_ || indexes > 1;
 }
 
 std::string RunWatcher::label_of(const model::AllocationListStub& alloc) const {

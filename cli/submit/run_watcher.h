@@ -24,8 +24,9 @@ Status cancel_submitted_run(api::Client& client, const std::string& job_id);
 
 class RunWatcher {
  public:
-    RunWatcher(const Streams& io, const api::Client& client, RunRef ref)
-        : io_(io), client_(attached_client(client)), ref_(std::move(ref)) {}
+    // A `service` or system job is watched like a run that ends when the job is stopped.
+    RunWatcher(const Streams& io, const api::Client& client, RunRef ref, bool service = false)
+        : io_(io), client_(attached_client(client)), ref_(std::move(ref)), service_(service) {}
 
     // Reads the run and its allocations. After the first call, waits up to `wait_ns` for a change, and
     // retries for as long as the servers are unreachable.
@@ -35,6 +36,7 @@ class RunWatcher {
     // Reports each attempt that has ended and will be repeated, once.
     void report_repeats();
 
+    bool is_service() const { return service_; }
     // Returns true if the selection has more than one index.
     bool has_several_indexes() const;
     // Returns the allocation's index, such as "3", with its group if there are several. The indexes of a
@@ -51,11 +53,13 @@ class RunWatcher {
 
  private:
     Status read(int64_t wait_ns);
+    Status read_service();
     bool requeues(const std::string& group);
 
     const Streams& io_;
     api::Client client_;
     const RunRef ref_;
+    const bool service_;
     model::Run run_;
     std::vector<model::AllocationListStub> allocations_;
     uint64_t index_ = 0;

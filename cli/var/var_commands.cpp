@@ -63,15 +63,40 @@ model::Value page_of(const model::Value& list, const api::HttpReply& reply) {
     return page;
 }
 
+// Returns the names of the stored items that the write will remove. With -merge, adds them to `variable`
+// instead.
+Result<std::vector<std::string>> compare_with_stored(Invocation& in, api::Client& client,
+                                                     model::Variable& variable) {
+    std::vector<std::string> dropped;
+    if (!in.on("merge") && !in.on("force")) return dropped;
+    model::Variable stored;
+    const auto read = client.get_message(variable_path(variable.path()), stored, scope_of(variable, client));
+    if (in.on("merge")) {
+        if (!read && read.error().code() != Code::NotFound) return read.error();
+        variable.mutable_items()->insert(stored.items().begin(), stored.items().end());
+        for (const auto& arg : in.args)
+            if (arg.find('=') + 1 == arg.size())
+                variable.mutable_items()->erase(arg.substr(0, arg.size() - 1));
+        if (!in.given("check-index")) variable.set_modify_index(stored.modify_index());
+        return dropped;
+    }
+    for (const auto& [name, value] : stored.items())
+        if (!variable.items().contains(name)) dropped.push_back(quoted(name));
+    std::ranges::sort(dropped);
+    return dropped;
+}
+
 int var_put(Invocation& in) {
     const auto format = output_format(in, "none", "go-template hcl json none table");
     auto variable = format.empty() ? std::nullopt : variable_from_args(in);
     if (!variable) return kExitError;
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto index = variable->modify_index();
     auto query = scope_of(*variable, *client);
-    if (!in.on("force")) query.emplace_back("cas", std::to_string(index));
+    const auto dropped = compare_with_stored(in, *client, *variable);
+    if (!dropped) return fail(in, "Error retrieving variable: {}", dropped.error().message());
+    const auto index = variable->modify_index();
+    if (!in.on("force") || in.on("merge")) query.emplace_back("cas", std::to_string(index));
     switch (write_variable(in, *client, "PUT", *variable, query, "Error creating variable")) {
         case WriteOutcome::Failed:
             return kExitError;
@@ -80,6 +105,10 @@ int var_put(Invocation& in) {
         case WriteOutcome::Written:
             break;
     }
+    if (!dropped->empty())
+        in.io.error_line(
+            fmt::format("Warning: this removed the items {}. To change only some items, use -merge",
+                        join(*dropped, ", ")));
     if (in.on("verbose"))
         in.io.err(fmt::format("Wrote the variable {} with the modify index {}\n", quoted(variable->path()),
                               variable->modify_index()));
@@ -191,6 +220,7 @@ std::vector<Command> var_commands() {
                         "Replacing a variable "
                         "requires -check-index or -force.",
          .flags = {{"force", kBool, "Overwrite the variable regardless of its modify index."},
+                   {"merge", kBool, "Change only the given items, and keep the others."},
                    check_index,
                    {"in", kText, "The format of a specification without a known extension: hcl or json.",
                     "json"},

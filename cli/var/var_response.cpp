@@ -109,7 +109,7 @@ int report_conflict(Invocation& in, const model::Variable& current, uint64_t ind
         in,
         "Check-and-Set conflict\n\nThe variable {} has the modify index {} (written {}), but the check-index "
         "was {}.\n"
-        "To overwrite it, use -check-index={} or -force",
+        "To overwrite it, use -check-index={} or -force. To change only some items, use `var put -merge`",
         quoted(current.path()), current.modify_index(), format_time(current.modify_time()), index,
         current.modify_index());
 }

@@ -54,7 +54,7 @@ test('a per_alloc volume has the index of its allocation', () => {
 });
 
 // Restarts the allocations a, b and c. Each reports its old state once more, then "pending", and then `outcome(id)`.
-async function restartThree(outcome, log) {
+async function restartThree(outcome, log, pacing = {}) {
   const alloc = (ID, ClientStatus = 'running', Restarts = 0) => ({
     ID,
     Name: ID,
@@ -72,8 +72,20 @@ async function restartThree(outcome, log) {
     },
     wait: async () => {},
     report: () => {},
+    ...pacing,
   });
 }
+
+test('a service restarts in its turn, and stops at the first unhealthy allocation', async () => {
+  const log = [];
+  const pacing = {
+    turn: async (id) => ({ Reason: log.push(`ask ${id}`) < 2 ? 'the budget is used' : '' }),
+    progress: async (id) => ({ Status: log.includes(id) ? 'unhealthy' : 'healthy', Reason: 'crashed', Timeout: 6e10 }),
+  };
+  const restarting = restartThree(() => 'running', log, pacing);
+  await assert.rejects(restarting, /crashed/);
+  assert.deepEqual(log, ['ask a', 'ask a', 'a']);
+});
 
 test('a job restarts one allocation at a time', async () => {
   const log = [];

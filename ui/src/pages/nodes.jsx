@@ -85,6 +85,22 @@ export function Nodes() {
   );
 }
 
+function DrainPlan({ node }) {
+  const stuck = (alloc) => alloc.Action === 'cannot-move';
+  return (
+    <Loaded query={useQuery(v1`node/${node.ID}/drain-plan`)} what="the drain's effects">
+      {({ Allocations }) =>
+        Allocations.toSorted((a, b) => stuck(b) - stuck(a)).map((alloc) => (
+          <p>
+            <span class={`status ${stuck(alloc) ? 'bad' : ''}`}>{alloc.Name || 'Hidden allocation'}</span>{' '}
+            {alloc.Description || alloc.Action}
+          </p>
+        ))
+      }
+    </Loaded>
+  );
+}
+
 function Buttons({ node }) {
   const drain = (body) => put(v1`node/${node.ID}/drain`, { NodeID: node.ID, ...body });
   if (node.DrainStrategy)
@@ -98,6 +114,7 @@ function Buttons({ node }) {
     drain({ DrainSpec: { Deadline: minutes * 60e9, IgnoreSystemJobs: Boolean(keep) } });
   const fields = (
     <>
+      <DrainPlan node={node} />
       <Field label="Deadline in minutes" name="minutes" type="number" min="1" defaultValue="60" required />
       <Check label="Leave system jobs running" name="keep" />
     </>
@@ -110,7 +127,7 @@ function Buttons({ node }) {
       <Action
         kind="danger"
         need="node:write"
-        ask={`Drain ${node.Name}? Its allocations will migrate.`}
+        ask={`Drain ${node.Name}?`}
         fields={fields}
         run={start}
       >

@@ -34,6 +34,7 @@ const COLUMNS = [
   { name: 'Namespace', by: (volume) => volume.Namespace },
   { name: 'Plugin', by: (volume) => volume.PluginID },
   { name: 'Node', by: (volume) => volume.node },
+  { name: 'Claimed by', by: (volume) => volume.claimedBy },
   { name: 'Capacity', by: capacityOf, cell: (volume) => (capacityOf(volume) ? bytes(capacityOf(volume)) : '–') },
 ];
 const PLUGIN_COLUMNS = [
@@ -80,12 +81,15 @@ export function Volumes() {
   const can = useCan();
   const nodes = useNodes();
   const host = useQuery(can('host-volume-read') && '/v1/volumes?type=host&namespace=*');
+  const claims = useQuery(can('host-volume-read') && '/v1/volumes/claims?namespace=*').data ?? [];
   const csi = useQuery(can(LIST_CSI) && '/v1/volumes?type=csi&namespace=*', topics('CSIVolume', 'Node'));
   const plugins = useQuery(can('plugin:list') && '/v1/plugins?type=csi', topics('Node')).data;
   const [search, setSearch] = useParam('q');
   const rows = [
     ...(host.data ?? []).map((each) => ({
       ...each,
+      State: nodes.some((node) => node.ID === each.NodeID && node.Status === 'down') ? 'down' : each.State,
+      claimedBy: claims.find((claim) => claim.VolumeID === each.ID)?.JobID,
       type: 'dynamic host',
       node: nodeName(nodes, each.NodeID),
       href: to.volume('host', each.ID, each.Namespace),

@@ -15,22 +15,25 @@ async function restartJob(job, abort, report) {
     return call();
   };
   const wait = () => pause(POLL_MS, abort);
-  const read = async (id) => {
+  const call = async (method, path) => {
     for (;;) {
       try {
-        return await send(() => json(v1`allocation/${id}?namespace=${job.Namespace}`));
+        return await send(() => method(path));
       } catch (error) {
         if (abort.aborted || !isTransient(error)) throw error;
         await wait();
       }
     }
   };
+  const read = (id) => call(json, v1`allocation/${id}?namespace=${job.Namespace}`);
+  const onTurn = (method) => (id) => call(method, v1`allocation/${id}/restart-turn?namespace=${job.Namespace}`);
+  const pacing = job.Type.endsWith('batch') ? {} : { turn: onTurn(put), progress: onTurn(json) };
   const restart = (id) =>
     send(() => put(v1`client/allocation/${id}/restart?namespace=${job.Namespace}`)).catch((error) => {
       throw new Error(errorText(error));
     });
   const allocs = await json(v1`job/${job.ID}/allocations?namespace=${job.Namespace}`);
-  await restartInTurn(allocs ?? [], { read, restart, wait, report });
+  await restartInTurn(allocs ?? [], { read, restart, wait, report, ...pacing });
 }
 
 // Shows the restart's progress. Removing it from the page stops the restart.
@@ -48,12 +51,12 @@ function Progress({ state }) {
   return (
     <>
       <p>
-        The running allocations restart in place, one at a time. Each must be running again before the next restarts.
+        The running allocations restart in place, one at a time. Each must be healthy again before the next restarts.
         Closing this dialog stops the restart.
       </p>
       {now && (
         <p role="status">
-          Restarting {now.name} ({now.done + 1} of {now.total})
+          Restarting {now.name} ({now.done + 1} of {now.total}){now.reason && `: waiting because ${now.reason}`}
           <Bar parts={[[now.done, 'var(--good-fill)']]} whole={now.total} label={`${now.done} restarted`} />
         </p>
       )}
