@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: Apache-2.0
+# Lets Traefik list and watch the services.
+namespace "default" {
+  capabilities = ["read-job"]
+}
