@@ -158,17 +158,16 @@ bool started_after_failure(const model::Allocation& alloc) {
         if (last->start_delay() > 0) return true;
         restarted = true;
     }
-    return !restarted && !alloc.reschedule_tracker().events().empty();
+    return !restarted && !alloc.reschedule_tracker().events().empty() && !alloc.deployment_status().healthy();
 }
 
 // Adds an interval measured on the client's clock to one measured on the server's.
 int64_t min_uptime(const model::Allocation& alloc, int64_t now) {
-    int64_t started = 0, last_event = alloc.deployment_status().timestamp();
+    int64_t started = 0, last_event = 0;
     for (const auto& [name, task] : alloc.task_states()) {
         started = std::max(started, task.started_at());
         for (const auto& event : task.events()) last_event = std::max(last_event, event.time());
     }
-    if (started == 0) last_event = 0;
     return std::max<int64_t>(0, last_event - started) + (now - alloc.modify_time());
 }
 

@@ -10,7 +10,8 @@ bool is_serving(const State& state, const AllocRecord& record);
 // Returns true if, in addition, all its other tasks run or have finished.
 bool is_fully_up(const State& state, const AllocRecord& record);
 bool is_paused(const model::Allocation& alloc);
-// Returns whether a task's latest start follows a failure, of its own or of the previous allocation.
+// Returns whether a task's latest start follows a failure, of its own or, until this allocation has
+// become healthy, of the previous one.
 bool started_after_failure(const model::Allocation& alloc);
 
 // Returns a lower bound on the time since the latest task start, whatever the client's clock says.

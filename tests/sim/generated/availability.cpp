@@ -8,7 +8,8 @@ namespace drover::server::sim::generated {
 
 namespace {
 
-constexpr int64_t kReportDelayMaxNs = 10 * kSecond;  // the servers cannot know of later events
+constexpr int64_t kReportDelayMaxNs = 10 * kSecond;   // the servers cannot know of later events
+constexpr int64_t kRequestDelayMaxNs = kSecond / 10;  // an operation begins when the servers learn of it
 constexpr int64_t kEstablishedNs = 20 * kSecond;
 
 const Process* last_main(const Attempt& attempt) {
@@ -38,7 +39,8 @@ std::map<std::string, ReplicaHistory> other_replicas(const Ledger& ledger, const
         const bool crashed = !main->running && !main->told_to_stop && other.was_healthy &&
                              main->ended_at - main->started_at > kEstablishedNs;
         if ((taken || crashed) && other.index < count)
-            replica.served_until = std::max(replica.served_until, taken ? other.taken_at : main->ended_at);
+            replica.served_until =
+                std::max(replica.served_until, taken ? other.taken_at : main->ended_at - kRequestDelayMaxNs);
     }
     return replicas;
 }
