@@ -18,6 +18,7 @@ namespace drover::logd {
 namespace {
 
 constexpr int kLookMs = 50;  // for the last writer
+constexpr int64_t kWorkerExitNs = 5'000'000'000;
 
 struct Held {
     uint32_t key;
@@ -152,13 +153,27 @@ class Keeper {
         if (dir) ::closedir(dir);
     }
 
-    void stop() {
-        stopped_ = true;
+    // Returns true once no worker is left. A dead keeper's worker escapes retire_old_worker() if it was not
+    // listening yet.
+    bool stop_workers() {
         if (worker_ > 0) {
             ::kill(worker_, SIGKILL);
             ::waitpid(worker_, nullptr, 0);
         }
-        ::unlinkat(home_.fd, kWorkerSocket, 0);
+        const int64_t deadline = sys::mono_ns() + kWorkerExitNs;
+        while (take_lock(home_, kWorkerLock, IfTaken::Fail) < 0) {
+            if (errno != EWOULDBLOCK || sys::mono_ns() > deadline) return false;
+            retire_old_worker();
+            sys::nap_ms(kLookMs);
+        }
+        return true;
+    }
+
+    void stop() {
+        if (stopped_) return;
+        stopped_ = true;
+        // Without its socket, a remaining worker could never be stopped.
+        if (stop_workers()) ::unlinkat(home_.fd, kWorkerSocket, 0);
         ::unlinkat(home_.fd, kKeeperSocket, 0);
     }
 

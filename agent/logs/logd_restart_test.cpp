@@ -3,8 +3,11 @@
 #include <gtest/gtest.h>
 #include <signal.h>
 
+#include <future>
+
 #include "agent/testing/logd_fixture.h"
 #include "base/subprocess.h"
+#include "base/sys/proc.h"
 
 namespace drover::agent {
 namespace {
@@ -58,6 +61,27 @@ TEST_F(LogdTest, ANewKeeperTakesOverFromADeadOne) {
         ASSERT_TRUE(client_->flush(out.id, 60 * kSecond));
     }
     EXPECT_EQ(file("web.stdout.0"), "0\n1\n2\n3\n4\n");
+}
+
+// A dead keeper's worker may begin to listen only after the next keeper has looked for it.
+TEST_F(LogdTest, AKeeperThatExitsStopsAnOrphanedWorker) {
+    const pid_t keeper = client_->keeper_pid(), worker = client_->worker_pid();
+    ASSERT_GT(keeper, 1);
+    ASSERT_GT(worker, 1);
+    ASSERT_EQ(::kill(keeper, SIGSTOP), 0);
+    ASSERT_TRUE(eventually([&] { return sys::read_proc_stat(keeper).state == 'T'; }));
+    ASSERT_EQ(::kill(worker, SIGKILL), 0);
+    ASSERT_TRUE(eventually([&] { return sys::read_proc_stat(worker).state == 'Z'; }));
+    auto orphan = std::async(std::launch::async, [&] {
+        return run_command({binary(), "worker", dir_ + "/state"}, {.timeout_ns = 20 * kSecond});
+    });
+    ASSERT_TRUE(eventually([&] { return client_->worker_pid() != 0; }));
+    client_.reset();
+    ASSERT_EQ(::kill(keeper, SIGTERM), 0);
+    ASSERT_EQ(::kill(keeper, SIGCONT), 0);
+    const auto ended = orphan.get();
+    EXPECT_TRUE(ended && ended->exit_code == 0);
+    reopen();
 }
 
 // One that waited for its turn would stay when the first is told to end.
