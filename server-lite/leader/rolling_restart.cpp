@@ -140,7 +140,7 @@ RollingRestart::RestartTimes RollingRestart::unrecovered(const State& state, con
 
 RollingRestart::Decision RollingRestart::decide(const State& state, const model::Job& job,
                                                 const model::TaskGroup& group, const AllocRecord& record,
-                                                Cause cause, int64_t now) {
+                                                Cause cause, int64_t caller_waited, int64_t now) {
     const bool by_template = cause == Cause::Template;
     if (by_template && (group.update().max_parallel() == 0 || model::template_deadline(group) == 0))
         return {};
@@ -149,8 +149,9 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     auto& request = requests_.try_emplace(record.alloc->id(), Request{mono, mono}).first->second;
     request.last = mono;
     const int64_t waited = mono - request.first;
+    // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
     StopBudget budget(state, job, group,
-                      {StopOperation::Restart, now, now - waited,
+                      {StopOperation::Restart, now, now - std::max(waited, caller_waited),
                        by_template && waited >= model::template_deadline(group)});
     if (by_template && budget.is_free(record)) return {};
     if (!records_restarts(state))
@@ -165,7 +166,7 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     return {.restart_time = by_template && is_unproven(group, record, now) ? 0 : now};
 }
 
-void RollingRestart::take(const std::string& alloc_id, Cause cause, const Done& done) {
+void RollingRestart::take(const std::string& alloc_id, Cause cause, const Done& done, int64_t waited) {
     std::unique_lock lock(mutex_);
     const auto state = replica_.store.snapshot();
     const auto record = state->alloc(alloc_id);
@@ -184,7 +185,7 @@ void RollingRestart::take(const std::string& alloc_id, Cause cause, const Done& 
     if (const auto granting = granting_.find(group); granting != granting_.end())
         decision = {.held_by = granting->second, .reason = "another restart is being granted"};
     else if (spec)
-        decision = decide(*state, *job, *spec, *record, cause, now);
+        decision = decide(*state, *job, *spec, *record, cause, waited, now);
     if (!decision.held_by.empty()) {
         cluster::TakeTurnResponse response;
         response.mutable_meta()->set_index(state->index);

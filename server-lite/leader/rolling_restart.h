@@ -24,7 +24,8 @@ class RollingRestart final : public Duty {
     void begin(const State& state) override;
     using Done = std::function<void(Result<cluster::TakeTurnResponse>)>;
     enum class Cause { Template, Operator };  // only a template change proceeds at its deadline
-    void take(const std::string& alloc_id, Cause cause, const Done& done);
+    // `waited` is how long the caller has been asking, if it knows.
+    void take(const std::string& alloc_id, Cause cause, const Done& done, int64_t waited = 0);
 
  private:
     using RestartTimes = std::map<std::string, int64_t>;  // Unix ns, by allocation ID
@@ -47,7 +48,7 @@ class RollingRestart final : public Duty {
     RestartTimes unrecovered(const State& state, const model::Job& job, const model::TaskGroup& group,
                              int64_t now) const;
     Decision decide(const State& state, const model::Job& job, const model::TaskGroup& group,
-                    const AllocRecord& record, Cause cause, int64_t now);
+                    const AllocRecord& record, Cause cause, int64_t caller_waited, int64_t now);
 
     std::mutex mutex_;
     struct Request {

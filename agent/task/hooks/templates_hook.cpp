@@ -340,8 +340,9 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     // Polls the servers for permission to restart, until they grant it or the task restarts for another
     // reason.
     void request_permit() {
-        permit_ = Permit::Requested;
+        if (std::exchange(permit_, Permit::Requested) == Permit::None) first_request_ = mono_now();
         cluster::TakeTurnRequest request;
+        request.set_waited(mono_now() - first_request_);
         request.set_node_id(context_->node->id());
         request.set_secret_id(context_->node->secret_id());
         request.set_alloc_id(context_->alloc->id());
@@ -458,6 +459,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     const std::shared_ptr<WayBack> way_back_;
     // The state of the request for the servers' permission to restart the task during a rolling restart.
     enum class Permit { None, Requested, Waiting } permit_ = Permit::None;
+    int64_t first_request_ = 0;  // for the permit, in monotonic time
     // True once a task event has announced that the task is waiting for its turn in a rolling restart.
     bool wait_reported_ = false;
     std::shared_ptr<const TemplateTask> task_;

@@ -53,8 +53,9 @@ void register_restart_endpoints(Endpoints& e, const DutyRef<RollingRestart>& cur
                 return done(make_error(Code::PermissionDenied, "allocation {} does not run on this node",
                                        r->alloc_id()));
             const auto restarts = current_restarts();
-            restarts ? restarts->take(r->alloc_id(), RollingRestart::Cause::Template, std::move(done))
-                     : done(no_leader_error());
+            restarts
+                ? restarts->take(r->alloc_id(), RollingRestart::Cause::Template, std::move(done), r->waited())
+                : done(no_leader_error());
         });
     e.write<RestartTurnRequest, TakeTurnResponse>("Restarts.Request", [current_restarts](auto r, auto done) {
         const auto restarts = current_restarts();
