@@ -41,6 +41,7 @@ std::map<std::string, int64_t> exclusive_claims(const model::Allocation& alloc) 
 std::vector<std::string> replaced_allocations(const model::Allocation& alloc) {
     std::vector<std::string> ids = {alloc.previous_allocation()};
     for (const auto& one : alloc.handover().predecessors()) ids.push_back(one.alloc_id());
+    ids.insert(ids.end(), alloc.awaited_allocations().begin(), alloc.awaited_allocations().end());
     return ids;
 }
 

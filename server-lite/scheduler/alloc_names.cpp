@@ -58,7 +58,9 @@ std::string AllocNames::next() {
 }
 
 std::vector<std::string> AllocNames::for_canaries(size_t wanted, const AllocSet& existing,
-                                                  const std::vector<AllocPtr>& replaced) const {
+                                                  const std::vector<AllocPtr>& replaced,
+                                                  const std::vector<AllocPtr>& unreachable,
+                                                  int64_t new_count) const {
     std::set<int64_t> taken, updated;
     for (const auto& [id, record] : existing) taken.insert(model::alloc_index(record->alloc->name()));
     for (const auto& record : replaced) updated.insert(model::alloc_index(record->alloc->name()));
@@ -66,9 +68,12 @@ std::vector<std::string> AllocNames::for_canaries(size_t wanted, const AllocSet&
     const auto assign = [&](int64_t index) {
         if (out.size() < wanted && taken.insert(index).second) out.push_back(name(index));
     };
-    for (const int64_t index : updated) assign(index);
+    std::vector<int64_t> candidates(updated.begin(), updated.end());
     for (int64_t index = 0; index < count_; ++index)
-        if (!used_.contains(index)) assign(index);
+        if (!used_.contains(index)) candidates.push_back(index);
+    for (const auto& record : unreachable) candidates.push_back(model::alloc_index(record->brief.name));
+    std::ranges::stable_partition(candidates, [&](int64_t index) { return index < new_count; });
+    for (const int64_t index : candidates) assign(index);
     for (int64_t index = count_; out.size() < wanted; ++index) assign(index);
     return out;
 }

@@ -26,10 +26,11 @@ class AllocNames {
     void free(const std::string& name);
     std::string next();  // returns the lowest free name; restarts at index 0 when all are taken
     // Returns names for canaries, without reserving them. The names of the allocations in `replaced` are used
-    // first, so that each name is unique after promotion. Further canaries get free indexes, and finally
-    // indexes beyond the group's count.
+    // first, so that each name is unique after promotion, then free ones, and then those in `unreachable`.
+    // Indexes from `new_count` on come last.
     std::vector<std::string> for_canaries(size_t wanted, const AllocSet& existing,
-                                          const std::vector<AllocPtr>& replaced) const;
+                                          const std::vector<AllocPtr>& replaced,
+                                          const std::vector<AllocPtr>& unreachable, int64_t new_count) const;
 
  private:
     std::string name(int64_t index) const;

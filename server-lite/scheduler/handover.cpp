@@ -133,7 +133,8 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
         }
         previous = has_started_task(*previous) ? nullptr : linked_alloc(state, *previous, kPreviousLink);
     }
-    if (record.brief.client_status == model::kAllocClientPending &&
+    if ((record.brief.client_status == model::kAllocClientPending ||
+         record.brief.client_status == model::kAllocClientUnknown) &&
         !model::wire_text(record.alloc.bytes(), model::Allocation::kAwaitedAllocationsFieldNumber).empty())
         for (const auto& id : record.alloc->awaited_allocations())
             if (const auto other = state.alloc(id); other && waits_for(*other)) out.add_awaited(id);

@@ -343,7 +343,12 @@ class Reconciler {
         for (const auto* set : {&of.sorted.again, &of.sorted.lost, &of.sorted.migrate})
             for (const auto& [id, record] : *set)
                 if (!runs_this_version(*record)) old.push_back(record);
-        for (auto& name : of.names.for_canaries(static_cast<size_t>(missing), there, old)) {
+        std::vector<AllocPtr> unreachable;
+        for (const auto* set : {&of.sorted.absent, &of.sorted.away})
+            for (const auto& [id, record] : *set)
+                if (!runs_this_version(*record)) unreachable.push_back(record);
+        for (auto& name :
+             of.names.for_canaries(static_cast<size_t>(missing), there, old, unreachable, of.group.count())) {
             PlaceWish wish{std::move(name), &of.group, nullptr, std::nullopt};
             wish.canary = true;
             out_.place.push_back(std::move(wish));

@@ -77,12 +77,12 @@ void Observer::observe_allocs(const State& state) {
         attempt.stop_allowed |= (drained && !before) || alloc.desired_status() == model::kAllocDesiredEvict;
         if (record->brief.client_terminal && status != model::kAllocClientLost && attempt.reported_at == 0)
             attempt.reported_at = alloc.modify_time();
-        if (!before && last_) check_priority(state, *record);
         if (!before || before->brief.client_status != status ||
             before->brief.alloc_modify_index != alloc.alloc_modify_index())
             ledger.note(fmt::format("    servers: {} v{} after {:.4} {} {} {}", describe(attempt),
                                     record->job->version(), alloc.previous_allocation(), status,
                                     alloc.desired_status(), alloc.desired_description()));
+        if (!before && last_) check_priority(state, *record);
         check_availability(ledger, state, before.get(), *record);
     });
     for (const auto& client : cluster_.clients) {
@@ -100,6 +100,10 @@ void Observer::check_priority(const State& state, const AllocRecord& placed) {
     const auto eval = last_->eval(placed.brief.eval_id);
     if (memory == 0 || !eval || eval->status() != model::kEvalStatusBlocked ||
         state.restored != last_->restored)
+        return;
+    // A stopping predecessor's quota is not free, but its replacement may share it.
+    if (const auto previous = last_->alloc(placed.alloc->previous_allocation());
+        previous && !previous->brief.client_terminal && !eval->quota_limit_reached().empty())
         return;
     state.jobs.each([&](std::string_view, const JobPtr& rival) {
         const int64_t needed = plain_service_memory(*rival);
