@@ -5,6 +5,7 @@
 #include "model/volumes.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fit.h"
+#include "server-lite/scheduler/kept_capacity.h"
 #include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
 
@@ -14,6 +15,7 @@ namespace {
 struct OnNode {
     std::vector<const model::Allocation*> placed, updated;
     std::vector<AllocPtr> stopped;
+    std::vector<AllocPtr> kept;  // failed replicas, whose capacity the plan must leave free
 };
 
 // Why the node cannot take its part of the plan; empty when it can.
@@ -26,6 +28,8 @@ std::string refusal(const State& state, const std::string& node_id, const OnNode
     if (node->status() != model::kNodeStatusReady) return "node is not ready for placements";
     if (!node_ready(*node)) return "node is not eligible";
     NodeUsage held = state.usage_of(node_id), placed;
+    if (part.stopped.empty())
+        for (const auto& record : part.kept) add_usage(held, *record->alloc);
     for (const auto& record : part.stopped)
         if (holds_resources(*record)) subtract_usage(held, *record->alloc);
     for (const auto* alloc : part.placed) {
@@ -97,6 +101,9 @@ CheckedPlan check_plan(const State& state, cmd::Plan plan) {
     for (const auto& stop : plan.stops())
         if (auto record = state.alloc(stop.alloc_id()))
             parts[record->alloc->node_id()].stopped.push_back(record);
+    if (const auto job = plan.placements().empty() ? nullptr : state.job(plan.namespace_(), plan.job_id()))
+        for (const auto& record : replicas_keeping_capacity(state, *job))
+            parts[record->alloc->node_id()].kept.push_back(record);
 
     CheckedPlan checked;
     std::set<std::string> refused;

@@ -22,13 +22,18 @@ Result<PlanResult> PlanApplier::submit(cmd::Plan plan) {
     std::unique_lock lock(mutex_);
     if (ended_) return Error(Code::Cancelled, "plan queue is disabled");
     queue_.add(priority, &mine);
+    // A rejected plan waits for its whole batch. Until that is applied, a retry would see the same state.
+    const auto is_answered = [&] {
+        return mine.result && (ended_ || !*mine.result || (*mine.result)->full || mine.batch != batches_);
+    };
     for (;;) {
         replica_.runtime.wait(
-            changed_, lock, [&] { return mine.result || in_flight_ == 0; }, Runtime::kNoLimit);
+            changed_, lock, [&] { return is_answered() || in_flight_ == 0; }, Runtime::kNoLimit);
         if (mine.result) return std::move(*mine.result);
         // No batch is in flight and this plan is still queued, so this worker applies the next batch.
         const auto batch = queue_.take(kBatchMax);
         in_flight_ = batch.size();
+        ++batches_;
         lock.unlock();
         apply(batch);
         lock.lock();
@@ -38,6 +43,7 @@ Result<PlanResult> PlanApplier::submit(cmd::Plan plan) {
 void PlanApplier::complete(Pending& pending, Result<PlanResult> result) {
     std::lock_guard lock(mutex_);
     pending.result = std::move(result);
+    pending.batch = batches_;
     --in_flight_;
     changed_.notify_all();
 }

@@ -35,6 +35,7 @@ class PlanApplier final : public Duty {
     struct Pending {
         cmd::Plan plan;
         std::optional<Result<PlanResult>> result;
+        uint64_t batch = 0;  // the number of the batch that gave the result
     };
     void apply(const std::vector<Pending*>& batch);
     void complete(Pending& pending, Result<PlanResult> result);
@@ -44,6 +45,7 @@ class PlanApplier final : public Duty {
     std::condition_variable changed_;
     PlanQueue<Pending*> queue_;
     size_t in_flight_ = 0;  // plans of the current batch that have no result yet
+    uint64_t batches_ = 0;  // that have begun
     bool ended_ = false;
     // Set if plan_rejection_tracker is enabled; used only in apply().
     std::optional<RejectionTracker> rejections_;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Placer: keeps batch work off the capacity that a failed replica's replacement is about to need.
+#include "server-lite/scheduler/kept_capacity.h"
+
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/fallback.h"
@@ -27,20 +28,28 @@ bool replacement_is_near(const State& state, const JobPtr& owner, const AllocRec
 
 }  // namespace
 
-void Placer::keep_capacity_for_replicas() {
-    if (!model::runs_to_completion(job_.type())) return;
+std::vector<AllocPtr> replicas_keeping_capacity(const State& state, const model::Job& job) {
+    if (!model::runs_to_completion(job.type())) return {};
+    const bool preempts = may_preempt(state.config(), job.type());
+    std::vector<AllocPtr> keeping;
     std::map<std::string, QuotaHeadroom> quotas;
-    for (const auto& failed : failed_replicas(state_)) {
-        const auto owner = state_.job(failed->brief.ns, failed->brief.job_id);
+    for (const auto& failed : failed_replicas(state)) {
+        const auto owner = state.job(failed->brief.ns, failed->brief.job_id);
         if (!owner || owner->stop() || holds_resources(*failed) ||
-            (preempts_ && job_.priority() - owner->priority() >= kPreemptionDelta) ||
-            !replacement_is_near(state_, owner, *failed))
+            (preempts && job.priority() - owner->priority() >= kPreemptionDelta) ||
+            !replacement_is_near(state, owner, *failed))
             continue;
         // Failing must not let a team hold more than its quota.
-        auto& quota = quotas.try_emplace(QuotaHeadroom(state_, *owner).name(), state_, *owner).first->second;
+        auto& quota = quotas.try_emplace(QuotaHeadroom(state, *owner).name(), state, *owner).first->second;
         quota.add(*failed->alloc);
-        if (!quota.lacks({state_, *owner}).empty()) continue;
-        if (quota.name() == quota_.name()) quota_.add(*failed->alloc);
+        if (quota.lacks({state, *owner}).empty()) keeping.push_back(failed);
+    }
+    return keeping;
+}
+
+void Placer::keep_capacity_for_replicas() {
+    for (const auto& failed : replicas_keeping_capacity(state_, job_)) {
+        if (quota_name_of(state_, failed->brief.ns) == quota_.name()) quota_.add(*failed->alloc);
         if (auto* column = column_of(failed->brief.node_id))
             add_usage(column->change_usage(), *failed->alloc);
     }
