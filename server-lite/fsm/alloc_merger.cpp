@@ -42,10 +42,18 @@ bool rolls_back_in_steps(const State& state, const model::Job& job, const model:
             (deployment->status() == model::kDeploymentSuccessful && !deployment->is_multiregion()));
 }
 
+// Returns true if the allocation is stopped, and its client may still be stopping the tasks.
+bool may_be_stopping(const model::Job& runs, const model::Allocation& seen) {
+    const auto* group = model::find_group(runs, seen.task_group());
+    const bool stops_itself = seen.client_status() == model::kAllocClientLost && group &&
+                              group->disconnect().stop_on_client_after() > 0;
+    return model::server_terminal(seen) && (!model::client_terminal(seen) || stops_itself);
+}
+
 // Returns true if the allocation is stopping. Its replacement must wait for it, and it may yet succeed.
 bool is_handing_over(const State& state, const model::Job& job, const model::Job& runs,
                      const model::Allocation& seen) {
-    return stores_results(state) && model::server_terminal(seen) && !model::client_terminal(seen) &&
+    return stores_results(state) && may_be_stopping(runs, seen) &&
            model::is_interruption(seen.stop_reason()) && runs.job_modify_index() == job.job_modify_index();
 }
 
@@ -137,8 +145,8 @@ JobPtr AllocMerger::adoptable_version(const model::HeldAllocation& held) const {
 void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, const JobPtr& version) {
     const auto& state = w_.state();
     const uint64_t created = std::min(seen.create_index(), state.restored - 1);
-    const bool stopping = model::server_terminal(seen) && !model::client_terminal(seen) &&
-                          source_ == Source::Servers && stores_results(state);
+    const bool stopping =
+        may_be_stopping(*version, seen) && source_ == Source::Servers && stores_results(state);
     std::vector<std::string> no_slot;  // its replacement takes the place
     auto& slot = stopping && !seen.next_allocation().empty() ? no_slot : slot_of(*version, seen);
     for (const auto& id : slot) {

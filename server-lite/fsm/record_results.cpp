@@ -2,6 +2,7 @@
 // Stores an index's result in the log entry that decides it.
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -62,8 +63,7 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
             std::ranges::binary_search(controls->second.cancelled(), index.second))
             continue;
         // Nor one of a stopped job that has been shown as cancelled while only a lost attempt was left.
-        if (job.stop() && all[0]->brief.stop_reason == model::STOP_NODE_LOST &&
-            all[0]->brief.end_cause == model::END_SUCCEEDED &&
+        if (job.stop() && was_lost(*all[0]) && all[0]->brief.end_cause == model::END_SUCCEEDED &&
             std::ranges::all_of(all, [](const AllocPtr& one) { return one->brief.client_terminal; }))
             continue;
         results.decide(job, all);

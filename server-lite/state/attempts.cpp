@@ -93,4 +93,10 @@ std::optional<int64_t> attempt_exit_code(const model::Allocation& alloc, const m
     return code;
 }
 
+bool was_lost(const AllocRecord& record) {
+    if (!record.brief.server_terminal) return false;
+    const auto& states = record.alloc->alloc_states();
+    return !states.empty() && states.rbegin()->value() == model::kAllocClientLost;
+}
+
 }  // namespace drover::server

@@ -23,4 +23,7 @@ bool must_confirm_stop(const AllocRecord& record);
 // Returns the exit code of the task that failed first or, if none failed, of the main task that ended last.
 std::optional<int64_t> attempt_exit_code(const model::Allocation& alloc, const model::TaskGroup& group);
 
+// Returns true if the allocation was given up with its node, even if that has returned.
+bool was_lost(const AllocRecord& record);
+
 }  // namespace drover::server

@@ -44,12 +44,6 @@ double requested_gpus(const model::TaskGroup& group) {
     return gpus;
 }
 
-bool was_lost(const AllocRecord& record) {
-    if (!record.brief.server_terminal) return false;
-    const auto& states = record.alloc->alloc_states();
-    return !states.empty() && states.rbegin()->value() == model::kAllocClientLost;
-}
-
 class RunBuilder {
  public:
     RunBuilder(const State& state, const model::Job& job, const model::JobSummary* summary,
