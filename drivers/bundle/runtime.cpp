@@ -76,6 +76,16 @@ Result<std::string> find_on_path(const std::string& command, const std::string& 
                       replace_all(path, ":", ", "));
 }
 
+Result<std::string> find_exec_command(const std::string& command, const std::string& cwd,
+                                      const std::string& path, const std::vector<ViewEntry>& view,
+                                      CommandLookup lookup) {
+    if (lookup == CommandLookup::PathFirst)
+        if (auto found = find_on_path(command, cwd, path, view);
+            found || found.error().code() != Code::NotFound)
+            return found;
+    return find_command(command, "/local", cwd, path, view);
+}
+
 }  // namespace
 
 Result<std::string> find_runtime(const std::string& name) {
@@ -165,9 +175,7 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
     // Looked for in the task's root, so that a wrong name is a clear error and no exit code.
     const std::vector<ViewEntry> view{{"/", fmt::format("/proc/{}/root", task.pid())}};
     const std::string& name = request.command.front();
-    DROVER_TRY(auto command, lookup == CommandLookup::PathOnly
-                                 ? find_on_path(name, cwd, path, view)
-                                 : find_command(name, "/local", cwd, path, view));
+    DROVER_TRY(auto command, find_exec_command(name, cwd, path, view, lookup));
     DROVER_TRY(std::string runtime_path, find_runtime(runtime));
     sdk::ExecProgram program;
     program.command = runtime_path;

@@ -32,7 +32,7 @@ Error explain_launch(Error error, const std::string& dir);
 
 enum class CommandLookup {
     TaskFirst,  // /local and the working directory, then PATH
-    PathOnly,   // as a shell does
+    PathFirst,  // as a shell does, and then the other two
 };
 
 // Returns the command that runs a program with the task's user, environment and working directory.

@@ -138,8 +138,8 @@ Status OciDriver::confine_task(const std::string& task_id, const std::string& sh
 
 Result<sdk::ExecProgram> OciDriver::exec_program(const sdk::ProcessTask& task,
                                                  const sdk::ExecRequest& request) {
-    DROVER_TRY(auto program,
-               runtime_exec(config().runtime, bundle_dir(task.id()), task, request, CommandLookup::PathOnly));
+    DROVER_TRY(auto program, runtime_exec(config().runtime, bundle_dir(task.id()), task, request,
+                                          CommandLookup::PathFirst));
     // The runtime joins the network in the bundle, unless the container has a user namespace.
     if (!path_exists(userns_run_dir(bundle_dir(task.id())))) program.network_namespace.clear();
     return program;

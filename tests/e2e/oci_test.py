@@ -186,9 +186,9 @@ class Images(ImageTest):
         self.assertEqual(run("touch /filled/new; ls /filled /root", volume_driver="local",
                              volumes=["kept:/filled:ro", "other:/root:nocopy"]), "/filled: moved /root:\n")
 
-    def test_exec_searches_only_the_path_and_sets_the_terminal_type(self) -> None:
-        script = ("for name in /local/id /tmp/uname /up.sh; do printf '#!/bin/sh\\necho mine' >$name; chmod +x $name;"
-                  "done; echo ready; exec sleep 3600")
+    def test_exec_searches_the_path_first_and_sets_the_terminal_type(self) -> None:
+        script = ("for name in /local/id /tmp/uname /up.sh /local/check.sh; do printf '#!/bin/sh\\necho mine' >$name;"
+                  "chmod +x $name; done; echo ready; exec sleep 3600")
         for driver in DRIVERS:
             name = self.submit(driver, "root", "service", entrypoint=["sh", "-c", script], work_dir="/tmp", init=True)
             self.addCleanup(self.agent.delete, f"/v1/job/{name}")
@@ -199,6 +199,8 @@ class Images(ImageTest):
                 with self.subTest(driver, command=command):
                     done = self.agent.cli("alloc", "exec", "-i=false", alloc["ID"], *command, ok=False)
                     self.assertEqual(done.stdout.strip(), output, done.stderr)
+            if driver == "oci":
+                self.assertEqual(self.agent.cli("alloc", "exec", "-i=false", alloc["ID"], "check.sh").stdout, "mine\n")
             terminal = Terminal(self.agent, "alloc", "exec", alloc["ID"], "sh", "-c", "echo type=$TERM.")
             self.assertIn("type=xterm.", terminal.until(r"type=.*\."))
             terminal.close()
