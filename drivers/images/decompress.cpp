@@ -3,6 +3,7 @@
 
 #include <archive.h>
 #include <isa-l/igzip_lib.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include <memory>
@@ -21,7 +22,7 @@ constexpr std::string_view kGzipMagic = "\x1f\x8b\x08";
 // Buffered input from a file that may still be downloading.
 class GrowingFile {
  public:
-    GrowingFile(int fd, uint64_t final_size) : fd_(fd), final_size_(final_size) {}
+    explicit GrowingFile(int fd) : fd_(fd) {}
 
     // Returns the unconsumed input, which is shorter than `wanted` only at the end of the file.
     Result<std::string_view> peek(size_t wanted) {
@@ -32,10 +33,11 @@ class GrowingFile {
         while (end_ - begin_ < wanted) {
             const ssize_t size = ::read(fd_, buffer_.data() + end_, buffer_.size() - end_);
             if (size < 0) return Error::from_errno("read");
-            if (size == 0 && position_ >= final_size_) break;
-            if (size == 0) std::this_thread::sleep_for(std::chrono::milliseconds(5));
             end_ += static_cast<size_t>(size);
-            position_ += static_cast<size_t>(size);
+            if (size > 0) continue;
+            if (complete_) break;
+            complete_ = !is_being_written();
+            if (!complete_) std::this_thread::sleep_for(std::chrono::milliseconds(5));
         }
         return std::string_view(buffer_.data() + begin_, end_ - begin_);
     }
@@ -43,9 +45,14 @@ class GrowingFile {
     void consume(size_t bytes) { begin_ += bytes; }
 
  private:
+    bool is_being_written() const {
+        if (::flock(fd_, LOCK_SH | LOCK_NB) != 0) return errno == EWOULDBLOCK;
+        ::flock(fd_, LOCK_UN);
+        return false;
+    }
+
     const int fd_;
-    const uint64_t final_size_;
-    uint64_t position_ = 0;
+    bool complete_ = false;
     std::vector<char> buffer_ = std::vector<char>(kDecompressChunkBytes);
     size_t begin_ = 0, end_ = 0;
 };
@@ -110,8 +117,8 @@ Status decompress_with_libarchive(GrowingFile& input, const ByteSink& sink) {
 
 }  // namespace
 
-Status decompress_file(int fd, uint64_t final_size, const ByteSink& sink) {
-    GrowingFile input(fd, final_size);
+Status decompress_file(int fd, const ByteSink& sink) {
+    GrowingFile input(fd);
     DROVER_TRY(const std::string_view magic, input.peek(8));
     if (magic.starts_with(kGzipMagic)) return inflate_members(input, sink);
     for (const auto& [start, name] : {std::pair("\x04\x22\x4d\x18", "lz4"), std::pair("LZIP\x01", "lzip")})

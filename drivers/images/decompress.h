@@ -11,7 +11,7 @@ namespace drover::drivers::images {
 
 using ByteSink = std::function<Status(std::string_view bytes)>;
 
-// Reads `fd` to its end. If the file is shorter than `final_size`, waits for it to grow.
-Status decompress_file(int fd, uint64_t final_size, const ByteSink& sink);
+// Reads `fd` to its end. While the file has an exclusive flock, waits for it to grow.
+Status decompress_file(int fd, const ByteSink& sink);
 
 }  // namespace drover::drivers::images

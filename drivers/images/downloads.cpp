@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/images/downloads.h"
 
-#include <fcntl.h>
-
 #include "base/contain.h"
 #include "base/files.h"
 #include "base/hex.h"
@@ -13,26 +11,38 @@
 namespace drover::drivers::images {
 namespace {
 
-// The download of one blob. The digest identifies the content, so resuming needs no validator.
+// The part of a blob that a response contains.
+struct BlobRange {
+    std::optional<uint64_t> start, blob_size;
+};
+
+BlobRange range_of(const http::Exchange& reply) {
+    if (reply.status() == 200) return {0, parse_uint(reply.header("content-length"))};
+    std::string_view text = reply.header("content-range");  // "bytes 10-99/100"
+    text.remove_prefix(text.find(' ') + 1);
+    return {parse_uint(text.substr(0, text.find('-'))), parse_uint(text.substr(text.rfind('/') + 1))};
+}
+
+// The download of one blob. The digest identifies the content, so any source can continue it, and its size in
+// the manifest is only a hint.
 class BlobDownload {
  public:
-    BlobDownload(Registry& registry, Transfer& transfer, const Downloads::Item& item,
-                 std::atomic<uint64_t>& received)
-        : registry_(registry), transfer_(transfer), blob_(item.blob), path_(item.path), received_(received) {}
+    BlobDownload(const Registries& sources, Transfer& transfer, const Downloads::Item& item,
+                 std::atomic<uint64_t>& received, uint64_t received_max)
+        : sources_(sources),
+          transfer_(transfer),
+          item_(item),
+          received_(received),
+          received_max_(received_max) {}
 
     Status run() {
-        file_.reset(::open(path_.c_str(), O_RDWR | O_APPEND | O_CLOEXEC));
-        if (!file_) return Error::from_errno("open " + path_);
         DROVER_CHECK(read_existing());
-        const bool resumed = size_ > 0;
-        Status status = fetch_rest();
-        if (status) status = verify_digest(hex(hasher_.finish()), blob_.digest);
+        if (size_ != expected_ || (size_ == 0 && item_.blob.digest != sha256_hex("")))
+            DROVER_CHECK(fetch_rest());
+        Status status = verify_digest(hex(hasher_.finish()), item_.blob.digest);
         if (status) return {};
-        if (status.error().code() == Code::NotFound && blob_.external)
-            return make_error(Code::Unimplemented, "layers stored outside the registry are not supported");
-        if (status.error().code() != Code::DataLoss) return status;
-        ::unlink(path_.c_str());
-        return std::move(status).error().with_retry(Retry{resumed});
+        ::unlink(item_.path.c_str());
+        return std::move(status).error().with_retry(Retry::Yes);
     }
 
  private:
@@ -40,8 +50,8 @@ class BlobDownload {
 
     Status read_existing() {
         for (std::string buffer(kChunkBytes, '\0'); !transfer_.canceller().cancelled();) {
-            const ssize_t size = ::read(file_.get(), buffer.data(), buffer.size());
-            if (size < 0) return Error::from_errno("read " + path_);
+            const ssize_t size = ::read(item_.file.get(), buffer.data(), buffer.size());
+            if (size < 0) return Error::from_errno("read " + item_.path);
             if (size == 0) return {};
             count({buffer.data(), static_cast<size_t>(size)});
             transfer_.note_activity();
@@ -51,42 +61,80 @@ class BlobDownload {
 
     Status fetch_rest() {
         http::Retrier retrier = transfer_.retrier({.attempts_max = kBlobAttemptsMax});
-        while (size_ < blob_.size) {
+        for (int failures = 0;;) {
             const uint64_t before = size_;
             http::Headers failure;
-            Status status = request_once(failure);
-            if (status || size_ == blob_.size) break;
-            if (size_ > before) retrier.reset();
+            Status status = ask_sources(failures, failure);
+            if (status) return {};
+            if (status.error().code() == Code::NotFound && item_.blob.external)
+                return make_error(Code::Unimplemented,
+                                  "layers stored outside the registry are not supported");
+            failures = size_ > before ? 0 : failures + 1;
+            if (failures == 0) retrier.reset();
             DROVER_CHECK(retrier.wait(std::move(status).error(), failure));
         }
-        return {};
     }
 
-    Status request_once(http::Headers& failure) {
-        DROVER_TRY(const auto reply, registry_.get_blob(blob_.digest, size_, failure));
-        if (reply->status() == 416) return wrong_size(fmt::format("at most {}", size_));
-        // A server that ignores Range starts at the beginning.
-        uint64_t position = 0;
-        if (reply->status() == 206) {
-            if (!reply->header("content-range").starts_with(fmt::format("bytes {}-", size_)))
-                return lost("the response does not have the requested byte range");
-            position = size_;
-        } else if (const auto length = parse_uint(reply->header("content-length"));
-                   length && *length != blob_.size) {
-            return wrong_size(std::to_string(*length));
+    // Asks the sources in order until one delivers. One that is unavailable first gets a few attempts,
+    // because a node with a mirror often cannot reach the others.
+    Status ask_sources(int failures, http::Headers& failure) {
+        const uint64_t before = size_;
+        Status combined;
+        for (const auto& source : sources_) {
+            http::Headers headers;
+            Status status = request_once(*source, headers);
+            if (write_error_) return *write_error_;
+            if (status || (size_ > before && size_ == expected_)) return {};
+            const Error& error = status.error();
+            const bool brief = error.code() == Code::Unavailable && failures < kSourceRetriesMax &&
+                               http::retry_after(headers, unix_now()).value_or(0) <= kRefreshRetryAfterMaxNs;
+            if (combined) failure = std::move(headers);
+            combined =
+                combined ? error
+                         : Error(combined.error().code(), combined.error().message() + "; " + error.message(),
+                                 error.retry() == Retry::Yes ? Retry::Yes : combined.error().retry());
+            if (size_ > before || brief) break;
         }
-        for (;;) {
-            const auto piece = reply->read(transfer_.read_deadline());
-            if (!piece) return registry_.connection_error(piece.error());
-            if (piece->empty()) return size_ == blob_.size ? Status() : lost("the response ended early");
+        return combined;
+    }
+
+    Status request_once(Registry& source, http::Headers& failure) {
+        const auto lost = [&](const char* how) {
+            return source.connection_error(Error(Code::Unavailable, how));
+        };
+        DROVER_CHECK(source.connect(failure));
+        DROVER_TRY(const auto reply, source.get_blob(item_.blob.digest, use_range_ ? size_ : 0, failure));
+        const auto [start, blob_size] = range_of(*reply);
+        if (!start || *start > size_) {
+            use_range_ = false;
+            return lost("the response does not have the requested byte range");
+        }
+        expected_ = blob_size.value_or(item_.blob.size);
+        const uint64_t before = size_;
+        uint64_t position = *start;
+        for (int64_t deadline = transfer_.first_byte_deadline();; deadline = transfer_.read_deadline()) {
+            const auto piece = reply->read(deadline);
+            if (!piece) return source.connection_error(piece.error());
+            if (piece->empty()) break;
             transfer_.note_activity();
-            const std::string_view fresh =
-                std::string_view(*piece).substr(std::min<uint64_t>(size_ - position, piece->size()));
+            const uint64_t known = std::min<uint64_t>(size_ - position, piece->size());
             position += piece->size();
-            if (position > blob_.size) return wrong_size("more");
-            DROVER_CHECK(write_all(file_.get(), fresh));
-            count(fresh);
+            DROVER_CHECK(append(std::string_view(*piece).substr(known)));
         }
+        // Without a length, a second response that ends at the same place shows that the blob is that short.
+        if (size_ >= expected_ || (!blob_size && position == before)) return {};
+        return lost("the response ended early");
+    }
+
+    Status append(std::string_view bytes) {
+        if (received_ + bytes.size() > received_max_)
+            write_error_ =
+                make_error(Code::ResourceExhausted, "the download exceeds {} bytes", received_max_);
+        else if (Status written = write_all(item_.file.get(), bytes); !written)
+            write_error_ = std::move(written).error();
+        if (write_error_) return *write_error_;
+        count(bytes);
+        return {};
     }
 
     void count(std::string_view bytes) {
@@ -95,28 +143,23 @@ class BlobDownload {
         received_ += bytes.size();
     }
 
-    Error lost(const char* how) const { return registry_.connection_error(Error(Code::Unavailable, how)); }
-
-    Error wrong_size(const std::string& found) const {
-        return make_error(Code::DataLoss,
-                          "the content does not match its digest: expected {} bytes, found {}", blob_.size,
-                          found);
-    }
-
-    Registry& registry_;
+    const Registries& sources_;
     Transfer& transfer_;
-    const Blob& blob_;
-    const std::string& path_;
+    const Downloads::Item& item_;
     std::atomic<uint64_t>& received_;
-    UniqueFd file_;
+    const uint64_t received_max_;
+    uint64_t expected_ = item_.blob.size;
+    bool use_range_ = true;
+    std::optional<Error> write_error_;  // no other source can help with it
     crypto::Hasher hasher_ = crypto::Hasher::sha256();
     uint64_t size_ = 0;  // of the file
 };
 
 }  // namespace
 
-Downloads::Downloads(Registry& registry, Transfer& transfer, std::vector<Item> items)
-    : registry_(registry), transfer_(transfer), items_(std::move(items)) {
+Downloads::Downloads(const Registries& sources, Transfer& transfer, std::vector<Item> items,
+                     uint64_t bytes_max)
+    : sources_(sources), transfer_(transfer), items_(std::move(items)), bytes_max_(bytes_max) {
     for (const Item& item : items_) total_ += item.blob.size;
     transfer_.note_activity();
     while (threads_.size() < std::min(items_.size(), kParallelDownloadsMax))
@@ -130,13 +173,14 @@ Downloads::~Downloads() {
 
 void Downloads::work() {
     for (size_t index = next_++; index < items_.size() && status(); index = next_++) {
-        const Item& item = items_[index];
+        Item& item = items_[index];
         Status done = contain("a download", [&] {
-                          return BlobDownload(registry_, transfer_, item, received_).run();
+                          return BlobDownload(sources_, transfer_, item, received_, bytes_max_).run();
                       }).context(item.label);
         const std::lock_guard lock(mutex_);
         if (done) verified_.insert(item.blob.digest);
         if (status_) status_ = std::move(done);
+        item.file.reset();
         changed_.notify_all();
     }
 }

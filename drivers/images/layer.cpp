@@ -24,6 +24,11 @@ bool is_directory(const std::string& path) {
     return ::lstat(path.c_str(), &info) == 0 && S_ISDIR(info.st_mode);
 }
 
+// A lower layer's link that leads nowhere gives way to a directory.
+void remove_dangling_link(const std::string& path) {
+    if (struct stat info{}; ::stat(path.c_str(), &info) != 0 && errno == ENOENT) ::unlink(path.c_str());
+}
+
 constexpr uint64_t kEarlyWritebackBytes = 1u << 20;
 
 // Lets the disk work during the extraction, so that little is left for the sync after it. Unlike
@@ -75,7 +80,12 @@ class LayerWriter {
             if (Status applied = apply(name, entry); !applied)
                 return std::move(applied).context(fmt::format("entry \"{}\"", visible(name.substr(0, 200))));
         }
-        return check(archive_write_close(out_.get()));
+        DROVER_CHECK(check(archive_write_close(out_.get())));
+        for (const auto& [path, time] : directory_times_) {
+            const timespec times[2] = {time, time};
+            if (is_directory(path)) ::utimensat(AT_FDCWD, path.c_str(), times, AT_SYMLINK_NOFOLLOW);
+        }
+        return {};
     }
 
  private:
@@ -121,14 +131,18 @@ class LayerWriter {
             is_device = devices_.contains(hash_(linked.path));
             archive_entry_set_hardlink(entry, linked.path.c_str());
         }
-        if (path_exists(path) && !(type == AE_IFDIR && is_directory(path))) DROVER_CHECK(remove_tree(path));
+        if (type == AE_IFDIR && is_directory(path))
+            directory_times_[path] = {archive_entry_mtime(entry), archive_entry_mtime_nsec(entry)};
+        else if (path_exists(path))
+            DROVER_CHECK(remove_tree(path));
         if (is_device) {  // devices come from the runtime
             devices_.insert(hash_(path));
             return {};
         }
         devices_.erase(hash_(path));
-        for (std::string_view rest = path; written_.insert(hash_(rest)).second;)
-            rest = rest.substr(0, rest.rfind('/'));
+        for (std::string_view rest = path; written_.insert(hash_(rest)).second;
+             rest = rest.substr(0, rest.rfind('/')))
+            if (rest != path) remove_dangling_link(std::string(rest));
 
         archive_entry_set_pathname(entry, path.c_str());
         filter_attributes(entry);
@@ -165,6 +179,8 @@ class LayerWriter {
     std::hash<std::string_view> hash_;
     std::unordered_set<size_t> written_;  // this layer's paths and their parents, hashed to bound memory
     std::unordered_set<size_t> devices_;  // the skipped device nodes, hashed likewise
+    // libarchive restores the times of only those directories that it has created.
+    std::map<std::string, timespec> directory_times_;
     uint64_t bytes_ = 0;
     bool ended_ = false;
 };
@@ -184,8 +200,13 @@ Result<LayerPath> parse_layer_path(std::string_view name) {
     using Kind = LayerPath::Kind;
     if (name.size() >= PATH_MAX)
         return make_error(Code::ResourceExhausted, "the path is longer than {} bytes", PATH_MAX - 1);
-    auto parts = split(name, '/');
-    std::erase_if(parts, [](const std::string& part) { return part.empty() || part == "."; });
+    std::vector<std::string> parts;
+    for (std::string& part : split(name, '/')) {
+        if (part == ".." && !parts.empty() && parts.back() != "..")
+            parts.pop_back();
+        else if (!part.empty() && part != ".")
+            parts.push_back(std::move(part));
+    }
     if (parts.size() > kPathDepthMax)
         return make_error(Code::ResourceExhausted, "the path is more than {} levels deep", kPathDepthMax);
     LayerPath out{parts.empty() ? Kind::Ignore : Kind::Write, "."};

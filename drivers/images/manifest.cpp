@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/images/manifest.h"
 
+#include <strings.h>
+
 #include <algorithm>
+#include <array>
 
 #include "base/escape.h"
 #include "base/hex.h"
@@ -28,6 +31,40 @@ std::vector<std::string> keys_at(const nlohmann::json& in, const char* key) {
     if (const auto* object = member_at(in, key); object && object->is_object())
         for (const auto& item : object->items()) keys.push_back(item.key());
     return keys;
+}
+
+// The keys that are read. Those of the first list contain further such keys, and the others the user's data.
+constexpr std::array kSectionKeys{"config", "layers", "manifests", "platform", "rootfs"};
+constexpr std::array kValueKeys{"architecture",  "diff_ids",   "digest",  "mediaType",    "os",
+                                "schemaVersion", "size",       "type",    "urls",         "variant",
+                                "Cmd",           "Entrypoint", "Env",     "ExposedPorts", "Labels",
+                                "StopSignal",    "User",       "Volumes", "WorkingDir"};
+
+void correct_key_case(nlohmann::json& object, const char* key) {
+    if (object.contains(key)) return;
+    for (const auto& [found, value] : object.items()) {
+        if (::strcasecmp(found.c_str(), key) != 0) continue;
+        object[key] = std::move(value);
+        return;
+    }
+}
+
+// Like Docker, accepts keys in any case.
+nlohmann::json parse_document(std::string_view text) {
+    auto document = try_parse_json(text);
+    for (std::vector<nlohmann::json*> pending{&document}; !pending.empty();) {
+        auto& node = *pending.back();
+        pending.pop_back();
+        if (node.is_array())
+            for (auto& element : node) pending.push_back(&element);
+        if (!node.is_object()) continue;
+        for (const char* key : kValueKeys) correct_key_case(node, key);
+        for (const char* key : kSectionKeys) {
+            correct_key_case(node, key);
+            if (node.contains(key)) pending.push_back(&node[key]);
+        }
+    }
+    return document;
 }
 
 Status check_layer_count(size_t count) {
@@ -111,7 +148,7 @@ std::string node_platform() {
 }
 
 std::optional<std::vector<std::string>> parse_index(std::string_view text) {
-    const auto document = try_parse_json(text);
+    const auto document = parse_document(text);
     const auto* entries = member_at(document, "manifests");
     if (!entries || !entries->is_array()) return std::nullopt;
     const std::vector<std::string> variants = runnable_variants();
@@ -134,7 +171,7 @@ std::optional<std::vector<std::string>> parse_index(std::string_view text) {
 }
 
 Result<Manifest> parse_manifest(std::string_view text) {
-    const auto document = try_parse_json(text);
+    const auto document = parse_document(text);
     if (document.is_discarded())
         return make_error(Code::InvalidArgument,
                           "manifest: the JSON is invalid, or has too many levels or elements");
@@ -160,7 +197,7 @@ Result<Manifest> parse_manifest(std::string_view text) {
 }
 
 Result<Configuration> parse_configuration(std::string_view text) {
-    const auto document = try_parse_json(text);
+    const auto document = parse_document(text);
     if (text_at(document, "rootfs", "type") != "layers")
         return make_error(Code::InvalidArgument, "not a container image: its configuration lists no layers");
     const std::string os = text_at(document, "os"),

@@ -43,7 +43,9 @@ std::string staging_name() {
 
 class Puller {
  public:
-    Puller(const Catalog& catalog, const Pull& pull) : catalog_(catalog), pull_(pull) {}
+    // With `prefers_other_source`, the source of the manifest is the last to be asked for blobs.
+    Puller(const Catalog& catalog, const Pull& pull, bool prefers_other_source)
+        : catalog_(catalog), pull_(pull), prefers_other_source_(prefers_other_source) {}
 
     Result<std::string> run() {
         DROVER_CHECK(make_dirs(blobs_));
@@ -82,12 +84,16 @@ class Puller {
         if (resolved_.manifest_digest.empty()) return false;
         if (!known.empty()) pull_.report("Downloading image");
         if (restricted) DROVER_CHECK(check_policy(sources));
+        if (prefers_other_source_)
+            std::ranges::rotate(resolved_.registries, resolved_.registries.begin() + 1);
 
         const Manifest& manifest = resolved_.manifest;
         std::set<std::string> listed{manifest.config.digest};
         for (const Blob& layer : manifest.layers) listed.insert(layer.digest);
         DROVER_CHECK(remove_all_but(blobs_, listed));  // the tag may have moved since an earlier attempt
-        DROVER_CHECK(download({{manifest.config, blobs_ + manifest.config.digest, "image configuration"}}));
+        std::vector<Downloads::Item> items;
+        items.push_back({manifest.config, blobs_ + manifest.config.digest, "image configuration"});
+        DROVER_CHECK(download(std::move(items), kDocumentBytesMax));
         DROVER_CHECK(await_download(manifest.config.digest));
         DROVER_CHECK(read_configuration(manifest));
         return true;
@@ -139,7 +145,7 @@ class Puller {
             DROVER_CHECK(write_file(copy.dir + "/blobs/sha256/" + layer.digest, ""));
         std::map<std::string, Credentials> logins;
         for (const Source& source : sources)
-            logins[source.image.repository] = pull_.credentials(source.image.registry);
+            logins[source.image.repository] = pull_.credentials(source.image.repository);
         copy.auth_json = auth_file(logins);
         auto copied = run_skopeo(copy);
         http::Retrier retrier = transfer_.retrier({.attempts_max = kManifestAttemptsMax});
@@ -166,7 +172,7 @@ class Puller {
         if (::pread(copy.archive_fd, magic, 2, 0) == 2 && std::string_view(magic, 2) == "\x1f\x8b") {
             ::lseek(copy.archive_fd, 0, SEEK_SET);
             const std::string scratch = join_path(dir_, new_uuid());
-            DROVER_CHECK(unpack({"file", scratch, "0"}, copy.archive_fd));
+            DROVER_CHECK(unpack({"file", scratch}, copy.archive_fd));
             DROVER_TRY(plain, open_readable(scratch + "/file"));
             copy.archive_fd = plain.get();
         }
@@ -238,16 +244,20 @@ class Puller {
                 present_.insert(index);
             } else if (path_exists(staged_path(index))) {
                 present_.insert(index);
-            } else if (download_sizes_.emplace(blob.digest, blob.size).second) {
+            } else if (layer_downloads_.insert(blob.digest).second) {
                 items.push_back({blob, blobs_ + blob.digest, layer_label(index)});
             }
         }
-        return download(std::move(items));
+        return download(std::move(items), kDownloadBytesMax);
     }
 
-    Status download(std::vector<Downloads::Item> items) {
-        for (const Downloads::Item& item : items) DROVER_CHECK(make_private_file(item.path));
-        downloads_.emplace(*resolved_.registry, transfer_, std::move(items));
+    Status download(std::vector<Downloads::Item> items, uint64_t bytes_max) {
+        for (Downloads::Item& item : items) {
+            item.file.reset(::open(item.path.c_str(), O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
+            if (!item.file || ::flock(item.file.get(), LOCK_EX) != 0)
+                return Error::from_errno("open " + item.path);
+        }
+        downloads_.emplace(resolved_.registries, transfer_, std::move(items), bytes_max);
         return {};
     }
 
@@ -263,8 +273,7 @@ class Puller {
         DROVER_TRY(const auto input, open_readable(blobs_ + blob));
         // If the layer exists, the digest proves that this image contains it.
         const bool exists = path_exists(layer_path(index));
-        std::vector<std::string> arguments{exists ? "digest" : "layer", scratch,
-                                           std::to_string(download_sizes_[blob])};
+        std::vector<std::string> arguments{exists ? "digest" : "layer", scratch};
         for (size_t lower = 0; !exists && lower < index; ++lower)
             arguments.push_back(path_exists(layer_path(lower)) ? layer_path(lower) : staged_path(lower));
         const auto digest = unpack(arguments, input.get());
@@ -374,7 +383,7 @@ class Puller {
         ::utimensat(AT_FDCWD, dir_.c_str(), nullptr, 0);  // the collector's grace period starts here
         const auto mib = [](uint64_t bytes) { return static_cast<double>(bytes) / (1 << 20); };
         std::vector<std::string> parts;
-        if (downloads_ && !download_sizes_.empty())
+        if (downloads_ && !layer_downloads_.empty())
             parts.push_back(fmt::format("{:.1f} of {:.1f} MiB received", mib(downloads_->received_bytes()),
                                         mib(downloads_->total_bytes())));
         if (!step_.empty()) parts.push_back(step_);
@@ -385,6 +394,7 @@ class Puller {
 
     const Catalog& catalog_;
     const Pull& pull_;
+    const bool prefers_other_source_;
     const std::string dir_ = catalog_.pull_path(pull_.key), blobs_ = dir_ + "/blobs/sha256/";
     const std::string staging_ = staging_name();
     Record record_{
@@ -393,7 +403,7 @@ class Puller {
     Transfer transfer_{pull_.activity_timeout_ns > 0 ? pull_.activity_timeout_ns / 2 : kMinute};
     Resolved resolved_;
     std::optional<Downloads> downloads_;              // never set for an archive
-    std::map<std::string, uint64_t> download_sizes_;  // of layers, by digest
+    std::set<std::string> layer_downloads_;           // digests
     std::set<size_t> present_;                        // the layers that are cached or staged
     std::string step_;
 };
@@ -401,11 +411,13 @@ class Puller {
 }  // namespace
 
 Result<std::string> pull_image(const Catalog& catalog, const Pull& pull) {
-    auto digest = Puller(catalog, pull).run();
-    // A damaged blob from an earlier attempt has been deleted; see Downloads::status().
-    if (!digest && digest.error().code() == Code::DataLoss && digest.error().retry() == Retry::Yes)
-        return Puller(catalog, pull).run();
-    return digest;
+    // A damaged blob has been deleted (see Downloads::status()), and the next attempt keeps all else.
+    for (int attempt = 1;; ++attempt) {
+        const bool last = attempt == kDamagedAttemptsMax;
+        auto digest = Puller(catalog, pull, last).run();
+        if (digest || last || digest.error().code() != Code::DataLoss || digest.error().retry() == Retry::No)
+            return digest;
+    }
 }
 
 }  // namespace drover::drivers::images

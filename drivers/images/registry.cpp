@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/images/registry.h"
 
+#include <set>
+
 #include "base/escape.h"
 #include "base/json.h"
 #include "base/strings.h"
@@ -41,6 +43,13 @@ Challenge choose_challenge(const http::Headers& headers) {
 }  // namespace
 
 Status Registry::connect(http::Headers& failure) {
+    const std::lock_guard lock(connect_mutex_);
+    if (!connected_) DROVER_CHECK(ping(failure));
+    connected_ = true;
+    return {};
+}
+
+Status Registry::ping(http::Headers& failure) {
     const std::string& name = source_.image.registry;
     if (source_.blocked)
         return make_error(Code::PermissionDenied, "{} is blocked in the node's registries.conf",
@@ -50,18 +59,23 @@ Status Registry::connect(http::Headers& failure) {
     client_.emplace(
         http::ClientOptions{.tls = std::move(*tls), .proxy = http::ProxyOptions::from_environment()});
 
-    const auto ping = [&](const std::string& scheme) {
-        origin_ = scheme + (name == "docker.io" ? "registry-1.docker.io" : name);
-        return follow({.url = origin_ + "/v2/", .canceller = &transfer_.canceller()}, "");
+    const auto ask = [&](const std::string& scheme) -> Result<Routed> {
+        DROVER_TRY(home_,
+                   http::parse_url(scheme + (name == "docker.io" ? "registry-1.docker.io" : name) + "/v2/"));
+        return follow({.url = home_.text(), .canceller = &transfer_.canceller()}, transfer_.read_deadline());
     };
-    auto pong = ping("https://");
+    auto pong = ask("https://");
     // Docker also accepts plain HTTP on loopback.
     if (!pong && (source_.insecure || (is_loopback_registry(name) && lacks_tls(pong.error()))))
-        if (auto plain = ping("http://"); plain || lacks_tls(pong.error())) pong = std::move(plain);
+        if (auto plain = ask("http://"); plain || lacks_tls(pong.error())) pong = std::move(plain);
     if (!pong) return connection_error(pong.error());
 
     const http::Response response = http::read_error_response(*pong->reply);
-    if (response.status == 401 && !pong->external) return log_in(*pong->reply, "", failure);
+    if (response.status == 401 && !is_external(pong->url)) {
+        Challenge challenge = choose_challenge(response.headers);
+        challenge.parameters.erase("scope");  // a placeholder, since the request names no repository
+        return log_in(*pong, std::move(challenge), failure);
+    }
     const Error error = http::service_error({}, response);
     if (error.retry() == Retry::No) return {};  // some registries do not implement this request
     failure = response.headers;
@@ -73,7 +87,7 @@ Result<std::string> Registry::head_manifest(http::Headers& failure) {
                             false, failure);
     // A refusal has no body with the reason, and not every registry implements HEAD.
     if (!reply)
-        return reply.error().retry() == Retry::Yes ? Result<std::string>(reply.error()) : std::string();
+        return reply.error().code() == Code::Unavailable ? Result<std::string>(reply.error()) : std::string();
     static_cast<void>(http::read_error_response(**reply));  // frees the connection for the next request
     return parse_digest((*reply)->header("docker-content-digest")).value_or("");
 }
@@ -91,7 +105,8 @@ Result<std::string> Registry::get_manifest(const std::string& version, http::Hea
             "the response is not a manifest: expected a JSON object, found other content of type {:?}",
             reply->header("content-type").substr(0, 100)));
     if (const auto expected = parse_digest(version))
-        DROVER_CHECK(verify_digest(sha256_hex(*text), *expected).context("manifest"));
+        if (const Status same = verify_digest(sha256_hex(*text), *expected); !same)
+            return explain(Code::Unavailable, "the manifest is damaged", same.error(), Retry::Yes);
     return text;
 }
 
@@ -109,75 +124,100 @@ std::string Registry::repository_path() const {
 http::Request Registry::make_request(std::string method, const std::string& path,
                                      http::Headers headers) const {
     return {.method = std::move(method),
-            .url = fmt::format("{}/v2/{}/{}", origin_, repository_path(), path),
+            .url = fmt::format("{}{}/{}", home_.text(), repository_path(), path),
             .headers = std::move(headers),
             .canceller = &transfer_.canceller()};
 }
 
-// Follows redirects here, because a challenge from another origin must not attract the credentials.
-Result<Registry::Routed> Registry::follow(http::Request request, const std::string& authorization) const {
+// Follows redirects here, because each origin has its own authorization.
+Result<Registry::Routed> Registry::follow(const http::Request& request, int64_t deadline) {
     DROVER_TRY(http::Url url, http::parse_url(request.url));
-    const std::string home = url.origin();
     for (int redirects = 0; redirects <= http::kRedirectsMax; ++redirects) {
-        const bool external = url.origin() != home;
         http::Request hop = request;
         hop.url = url.text();
-        if (!external && !authorization.empty()) hop.headers.emplace_back("Authorization", authorization);
-        DROVER_TRY(Reply reply, client_->begin(std::move(hop), transfer_.read_deadline()));
+        std::string sent = authorization(url);
+        if (!sent.empty()) hop.headers.emplace_back("Authorization", sent);
+        DROVER_TRY(Reply reply, client_->begin(std::move(hop), deadline));
         const std::string_view location = reply->header("location");
-        if (reply->status() / 100 != 3 || location.empty()) return Routed{std::move(reply), external};
+        if (reply->status() / 100 != 3 || location.empty())
+            return Routed{std::move(reply), std::move(url), std::move(sent)};
         DROVER_TRY(url, http::resolve_url(url, location));
     }
     return make_error(Code::Unavailable, "more than {} redirects", http::kRedirectsMax);
 }
 
-Result<Registry::Reply> Registry::send(const http::Request& request, bool is_blob, http::Headers& failure) {
-    for (bool logged_in = false;; logged_in = true) {
-        const std::string sent = authorization();
-        auto routed = follow(request, sent);
+Result<Registry::Reply> Registry::send(http::Request request, bool is_blob, http::Headers& failure) {
+    for (std::set<std::string> logins;;) {
+        auto routed = follow(request, is_blob ? transfer_.first_byte_deadline() : transfer_.read_deadline());
         if (!routed) return connection_error(routed.error());
         const int status = routed->reply->status();
-        if (status == 200 || (is_blob && (status == 206 || status == 416))) return std::move(routed->reply);
+        if (status == 200 || (is_blob && status == 206)) return std::move(routed->reply);
 
+        const std::string& sent = routed->authorization;
         const http::Response response = http::read_error_response(*routed->reply);
-        if (status == 401 && !routed->external && !logged_in) {  // the token may have expired
-            DROVER_CHECK(log_in(*routed->reply, sent, failure));
-            if (authorization() != sent || sent.starts_with("Bearer ")) continue;
+        if (status == 401 && std::ssize(logins) < http::kRedirectsMax &&
+            logins.insert(routed->url.origin()).second) {
+            const Status login = log_in(*routed, choose_challenge(response.headers), failure);
+            if (!login)
+                return is_blob && is_external(routed->url) ? blob_error(*routed, login.error())
+                                                           : login.error();
+            if (authorization(routed->url) != sent || sent.starts_with("Bearer ")) continue;
         }
+        if ((status == 416 || status == 501) &&
+            std::erase_if(request.headers, [](const auto& header) { return header.first == "Range"; }) > 0)
+            continue;
         failure = response.headers;
         const Error error = http::service_error({.headers = {{"Authorization", sent}}}, response);
-        if (!is_blob || error.code() != Code::PermissionDenied) return status_error(status, error);
-        // The manifest was served, so the credentials are right. The next attempt gets a new token and a new
-        // storage URL.
-        if (const std::lock_guard lock(mutex_); authorization_ == sent) authorization_.clear();
-        return explain(Code::Unavailable,
-                       routed->external ? "the registry's storage refused the download"
-                                        : "the registry served the manifest, but refused the download",
-                       error, Retry::Yes);
+        return is_blob && error.retry() == Retry::No ? blob_error(*routed, error)
+                                                     : status_error(status, error);
     }
 }
 
-std::string Registry::authorization() const {
-    const std::lock_guard lock(mutex_);
-    return authorization_;
+// The manifest was served, so the name and the credentials are right. The next attempt gets a new token and a
+// new storage URL.
+Error Registry::blob_error(const Routed& routed, const Error& cause) {
+    if (cause.code() == Code::NotFound)
+        return explain(Code::NotFound, "the manifest lists this blob, but the registry does not have it",
+                       cause, Retry::Yes);
+    const std::lock_guard lock(login_mutex_);
+    authorizations_.clear();
+    return explain(Code::Unavailable,
+                   is_external(routed.url) ? "the registry's storage refused the download"
+                                           : "the registry served the manifest, but refused the download",
+                   cause, Retry::Yes);
+}
+
+std::string Registry::authorization(const http::Url& url) {
+    const std::lock_guard lock(login_mutex_);
+    const auto found = authorizations_.find(url.origin());
+    return found == authorizations_.end() ? "" : found->second;
 }
 
 // Replaces the authorization that was refused, unless another thread has done so.
-Status Registry::log_in(const http::Exchange& refusal, const std::string& refused, http::Headers& failure) {
-    const std::lock_guard lock(mutex_);
-    if (authorization_ != refused && !authorization_.empty()) return {};
-    const Challenge challenge = choose_challenge(refusal.headers());
-    if (challenge.scheme == "bearer") {
-        DROVER_TRY(const std::string token, fetch_token(challenge, failure));
-        authorization_ = "Bearer " + token;
-    } else if (challenge.scheme == "basic" && !credentials_.username.empty()) {
-        authorization_ = basic_authorization(credentials_);
+Status Registry::log_in(const Routed& refusal, Challenge challenge, http::Headers& failure) {
+    const std::lock_guard lock(login_mutex_);
+    std::string& current = authorizations_[refusal.url.origin()];
+    if (challenge.scheme.empty() || (current != refusal.authorization && !current.empty())) return {};
+    // Another origin gets the credentials for its own host, and only over TLS.
+    const Credentials credentials = !is_external(refusal.url) ? find_credentials_(source_.image.repository)
+                                    : refusal.url.tls         ? find_credentials_(refusal.url.authority())
+                                                              : Credentials();
+    if (challenge.scheme == "basic") {
+        if (!credentials.username.empty()) current = basic_authorization(credentials);
+        return {};
     }
+    DROVER_TRY(const std::string token, fetch_token(std::move(challenge), credentials, failure));
+    current = "Bearer " + token;
     return {};
 }
 
-Result<std::string> Registry::fetch_token(Challenge challenge, http::Headers& failure) const {
-    const std::string scope = fmt::format("repository:{}:pull", repository_path());
+Result<std::string> Registry::fetch_token(Challenge challenge, const Credentials& credentials,
+                                          http::Headers& failure) const {
+    if (credentials.username.empty() && credentials.identity_token.empty() && !credentials.empty())
+        return credentials.registry_token;
+    // A registry that rewrites the repository's name says so in its challenge.
+    std::string scope = challenge.parameters["scope"];
+    if (scope.empty()) scope = fmt::format("repository:{}:pull", repository_path());
     std::string parameters = "scope=" + percent_encode(scope, "-._");
     const auto add = [&](std::string_view name, const std::string& value) {
         if (!value.empty()) parameters += fmt::format("&{}={}", name, percent_encode(value, "-._"));
@@ -186,15 +226,14 @@ Result<std::string> Registry::fetch_token(Challenge challenge, http::Headers& fa
     http::Request request{.url = challenge.parameters["realm"],
                           .redirects_max = http::kRedirectsMax,
                           .canceller = &transfer_.canceller()};
-    if (credentials_.identity_token.empty()) {
-        if (challenge.parameters["scope"] != scope) add("scope", challenge.parameters["scope"]);
-        add("account", credentials_.username);
+    if (credentials.identity_token.empty()) {
+        add("account", credentials.username);
         request.url += (request.url.find('?') == std::string::npos ? "?" : "&") + parameters;
-        if (!credentials_.empty()) request.headers = {{"Authorization", basic_authorization(credentials_)}};
+        if (!credentials.empty()) request.headers = {{"Authorization", basic_authorization(credentials)}};
     } else {  // OAuth 2.0
         add("grant_type", "refresh_token");
         add("client_id", "drover");
-        add("refresh_token", credentials_.identity_token);
+        add("refresh_token", credentials.identity_token);
         request.method = "POST";
         request.headers = {{"Content-Type", "application/x-www-form-urlencoded"}};
         request.body = parameters;
@@ -227,31 +266,32 @@ Error Registry::status_error(int status, const Error& cause) const {
     if (cause.code() == Code::NotFound)
         return explain(Code::NotFound, "image not found; check its name and tag", cause);
     return explain(Code::FailedPrecondition, "unexpected response; check that the name is that of a registry",
-                   cause);
+                   cause, Retry::Yes);
 }
 
 Error Registry::connection_error(const Error& cause) const {
     const auto mentions = [&](std::string_view text) {
         return cause.message().find(text) != std::string::npos;
     };
-    const auto permanent = [&](std::string_view summary) {
-        return explain(Code::FailedPrecondition, summary, cause);
+    const auto advise = [&](std::string_view summary) {
+        return explain(Code::FailedPrecondition, summary, cause, Retry::Yes);
     };
     if (cause.code() == Code::Cancelled) return cause;
     // An unusable proxy must not keep a cached image from starting.
     if (cause.code() == Code::InvalidArgument && !cause.message().starts_with("proxy:"))
-        return permanent("cannot send the request");
+        return explain(Code::FailedPrecondition, "cannot send the request", cause);
     if (cause.code() == Code::FailedPrecondition) {
         if (lacks_tls(cause))
-            return permanent(
+            return advise(
                 "the registry has no TLS; to allow that, mark it insecure in "
                 "/etc/containers/registries.conf");
         if (mentions("certificate required") || mentions("bad certificate") || mentions("unknown ca"))
-            return permanent(
+            return advise(
                 "the registry needs a valid client certificate; add one to /etc/containers/certs.d");
+        if (mentions("expired on"))
+            return advise("the registry's certificate has expired; renew it, or check this node's clock");
         if (mentions("certificate"))
-            return permanent(
-                "the registry's certificate is not trusted; add its CA to /etc/containers/certs.d");
+            return advise("the registry's certificate is not trusted; add its CA to /etc/containers/certs.d");
     }
     return explain(Code::Unavailable, "the registry is unavailable", cause, Retry::Yes);
 }

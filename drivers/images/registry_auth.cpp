@@ -2,6 +2,7 @@
 #include "drivers/images/registry_auth.h"
 
 #include "base/clock.h"
+#include "base/escape.h"
 #include "base/files.h"
 #include "base/json.h"
 #include "base/log.h"
@@ -18,12 +19,40 @@ using nlohmann::json;
 constexpr int64_t kHelperNs = 30 * kSecond;
 constexpr char kHub[] = "https://index.docker.io/v1/";
 
-// The keys under which config.json may have a registry.
-std::vector<std::string> keys_of(const std::string& registry) {
-    std::vector<std::string> keys{registry, "https://" + registry, "http://" + registry,
-                                  "https://" + registry + "/v1/", "https://" + registry + "/v2/"};
-    if (registry == "docker.io") keys = {kHub, "index.docker.io", "docker.io", "https://index.docker.io/v2/"};
-    return keys;
+std::string host_of(const std::string& name) {
+    return name.substr(0, name.find('/'));
+}
+
+// Returns the best entry of a table in config.json, or null. Like Docker, it accepts any key with the name's
+// host. A key for the whole registry is best, and then the longest one that contains the repository.
+const json* find_entry(const json& config, const char* table, const std::string& name) {
+    const json *entries = member_at(config, table), *best = nullptr;
+    if (!entries || !entries->is_object()) return nullptr;
+    const std::string registry = host_of(name), repository = name.substr(registry.size()) + "/";
+    std::tuple<bool, bool, size_t> best_rank;
+    for (const auto& [key, entry] : entries->items()) {
+        const size_t scheme = key.find("://");
+        const std::string place = key.substr(scheme == std::string::npos ? 0 : scheme + 3),
+                          host = host_of(place);
+        const bool is_hub = host == "index.docker.io" || host == "registry-1.docker.io";
+        if (entry.empty() || (host != registry && !(is_hub && registry == "docker.io"))) continue;
+        const std::string path = place.substr(host.size()) + (place.ends_with('/') ? "" : "/");
+        const std::tuple rank(key == (registry == "docker.io" ? kHub : registry),
+                              path == "/" || path == "/v1/" || path == "/v2/",
+                              repository.starts_with(path) ? path.size() : 0);
+        if (best && rank <= best_rank) continue;
+        best = &entry;
+        best_rank = rank;
+    }
+    return best;
+}
+
+// Returns the first line of a failed helper's output, unless it may be part of a response with a secret.
+std::string helper_message(const CommandOutput& answer) {
+    constexpr size_t kMessageBytesMax = 200;
+    const auto text = trim(answer.output.empty() ? answer.error_output : answer.output);
+    if (text.empty() || text.find("Secret") != std::string_view::npos) return "";
+    return ": " + visible(text.substr(0, std::min(text.find('\n'), kMessageBytesMax)));
 }
 
 Result<Credentials> from_helper(const std::string& helper, const std::string& registry) {
@@ -38,7 +67,8 @@ Result<Credentials> from_helper(const std::string& helper, const std::string& re
     if (answer.exit_code != 0) {
         // The helpers' way to say "none".
         if (answer.both().find("credentials not found") != std::string::npos) return Credentials();
-        return make_error(Code::Unauthenticated, "auth helper {}: exit code {}", program, answer.exit_code);
+        return make_error(Code::Unauthenticated, "auth helper {}: exit code {}{}", program, answer.exit_code,
+                          helper_message(answer));
     }
     json value = try_parse_json(answer.output);
     Credentials out;
@@ -60,6 +90,7 @@ Result<Credentials> from_entry(const json& entry, const std::string& registry, c
     Credentials out;
     out.server = registry == "docker.io" ? kHub : registry;
     out.identity_token = text_at(entry, "identitytoken");
+    out.registry_token = text_at(entry, "registrytoken");
     out.email = text_at(entry, "email");
     out.username = text_at(entry, "username");
     out.password = text_at(entry, "password");
@@ -76,19 +107,18 @@ Result<Credentials> from_entry(const json& entry, const std::string& registry, c
     return out;
 }
 
-Result<Credentials> from_config(const std::string& path, const std::string& registry) {
+Result<Credentials> from_config(const std::string& path, const std::string& name) {
+    const std::string registry = host_of(name);
     auto text = read_file(path, 1 << 20);
     if (!text) return std::move(text).error().context("auth config");
     json config = try_parse_json(*text);
     if (!config.is_object())
         return make_error(Code::InvalidArgument, "auth config {}: is not a JSON object", path);
-    for (const std::string& key : keys_of(registry))
-        if (std::string helper = text_at(config, "credHelpers", key.c_str()); !helper.empty())
-            return from_helper(helper, registry);
-    for (const std::string& key : keys_of(registry))
-        if (const json* entry = member_at(config, "auths", key.c_str());
-            entry && entry->is_object() && !entry->empty())
-            return from_entry(*entry, registry, path);
+    if (const json* helper = find_entry(config, "credHelpers", name);
+        helper && helper->is_string() && *helper != "")
+        return from_helper(helper->get<std::string>(), registry);
+    if (const json* entry = find_entry(config, "auths", name); entry && entry->is_object())
+        return from_entry(*entry, registry, path);
     if (std::string store = text_at(config, "credsStore"); !store.empty())
         return from_helper(store, registry);
     return Credentials();
@@ -96,8 +126,9 @@ Result<Credentials> from_config(const std::string& path, const std::string& regi
 
 }  // namespace
 
-Result<Credentials> find_credentials(const std::string& registry, const sdk::ImageRequest& task,
+Result<Credentials> find_credentials(const std::string& name, const sdk::ImageRequest& task,
                                      const sdk::ImageSettings& plugin) {
+    const std::string registry = host_of(name);
     if (task.auth && !task.auth->username.empty()) {
         return Credentials{.username = task.auth->username,
                            .password = task.auth->password,
@@ -106,7 +137,7 @@ Result<Credentials> find_credentials(const std::string& registry, const sdk::Ima
                            .identity_token = ""};
     }
     if (!plugin.auth_config.empty()) {
-        DROVER_TRY(Credentials found, from_config(plugin.auth_config, registry));
+        DROVER_TRY(Credentials found, from_config(plugin.auth_config, name));
         if (!found.empty()) return found;
     }
     if (!plugin.auth_helper.empty()) return from_helper(plugin.auth_helper, registry);
@@ -116,6 +147,7 @@ Result<Credentials> find_credentials(const std::string& registry, const sdk::Ima
 std::string auth_header(const Credentials& credentials) {
     if (credentials.empty()) return "";
     json value{{"serveraddress", credentials.server}};
+    if (!credentials.registry_token.empty()) value["registrytoken"] = credentials.registry_token;
     if (!credentials.identity_token.empty()) {
         value["identitytoken"] = credentials.identity_token;
     } else {
@@ -130,9 +162,10 @@ std::string auth_header(const Credentials& credentials) {
 FindCredentials with_mirror_credentials(std::string registry, Credentials credentials,
                                         const sdk::ImageSettings& plugin) {
     return [registry = std::move(registry), credentials = std::move(credentials),
-            plugin](const std::string& host) {
+            plugin](const std::string& repository) {
+        const std::string host = host_of(repository);
         if (host == registry) return credentials;
-        const auto found = find_credentials(host, sdk::ImageRequest(), plugin);
+        const auto found = find_credentials(repository, sdk::ImageRequest(), plugin);
         // A helper for one cloud's registries fails for every other host.
         if (!found)
             log::warn("images", "no credentials for a mirror, pulling anonymously",

@@ -16,18 +16,21 @@ namespace drover::drivers {
 struct Credentials {
     std::string username, password, email, server;
     std::string identity_token;
-    bool empty() const { return username.empty() && identity_token.empty(); }
+    std::string registry_token = {};  // a bearer token, which needs no token service
+    bool empty() const { return username.empty() && identity_token.empty() && registry_token.empty(); }
 };
 
 // Empty credentials: none are known, the registry is asked without. Errors name the source that failed.
-Result<Credentials> find_credentials(const std::string& registry, const sdk::ImageRequest& task,
+// `name` is a registry, optionally followed by the path of a repository.
+Result<Credentials> find_credentials(const std::string& name, const sdk::ImageRequest& task,
                                      const sdk::ImageSettings& plugin);
 
 // For X-Registry-Auth; empty for empty credentials.
 std::string auth_header(const Credentials& credentials);
 
-// Returns the credentials for a registry or a mirror, or empty ones. May be called on any thread.
-using FindCredentials = std::function<Credentials(const std::string& registry)>;
+// Returns the credentials for a repository at a registry or a mirror, or empty ones. May be called on any
+// thread.
+using FindCredentials = std::function<Credentials(const std::string& repository)>;
 
 // Gives `credentials` to `registry` alone. Other hosts, such as its mirrors, get the plugin's.
 FindCredentials with_mirror_credentials(std::string registry, Credentials credentials,

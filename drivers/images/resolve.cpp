@@ -10,12 +10,12 @@ namespace {
 
 // Searches the indexes depth first.
 Status find_manifest(Resolved& out, http::Headers& failure) {
-    std::vector<std::string> pending{out.registry->source().image.version()};
+    std::vector<std::string> pending{out.registries.front()->source().image.version()};
     for (size_t count = 0; !pending.empty(); ++count) {
         if (count == kManifestRequestsMax)
             return make_error(Code::ResourceExhausted, "found no image in the first {} nested indexes",
                               count);
-        DROVER_TRY(const std::string text, out.registry->get_manifest(pending.back(), failure));
+        DROVER_TRY(const std::string text, out.registries.front()->get_manifest(pending.back(), failure));
         pending.pop_back();
         if (count == 0) out.digest = sha256_hex(text);
         const auto entries = parse_index(text);
@@ -32,9 +32,9 @@ Status find_manifest(Resolved& out, http::Headers& failure) {
 }
 
 Status resolve_at(Resolved& out, const std::string& known_digest, http::Headers& failure) {
-    DROVER_CHECK(out.registry->connect(failure));
+    DROVER_CHECK(out.registries.front()->connect(failure));
     if (!known_digest.empty()) {
-        DROVER_TRY(out.digest, out.registry->head_manifest(failure));
+        DROVER_TRY(out.digest, out.registries.front()->head_manifest(failure));
         if (out.digest == known_digest) return {};
     }
     return find_manifest(out, failure);
@@ -65,7 +65,9 @@ Result<Resolved> resolve_image(const std::vector<Source>& sources, const FindCre
         http::Headers transient_failure;
         for (const Source& source : sources) {
             Resolved out;
-            out.registry = std::make_unique<Registry>(source, credentials(source.image.registry), transfer);
+            for (const Source& each : sources)
+                out.registries.insert(&each == &source ? out.registries.begin() : out.registries.end(),
+                                      std::make_unique<Registry>(each, credentials, transfer));
             http::Headers failure;
             Status found = resolve_at(out, known_digest, failure);
             if (found) return out;

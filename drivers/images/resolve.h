@@ -10,7 +10,7 @@
 namespace drover::drivers::images {
 
 struct Resolved {
-    std::unique_ptr<Registry> registry;
+    Registries registries;  // the first has served the manifest
     std::string digest;  // of the manifest or index that the name refers to
     // These are empty if `digest` is the known one.
     std::string manifest_digest;

@@ -127,8 +127,9 @@ class Acquisition {
     }
 
     Status resolve_credentials() {
-        const auto found = find_credentials(image_.registry, task_, plugin_);
-        if (!found && !task_.auth_soft_fail) return found.error();
+        const auto found = find_credentials(image_.repository, task_, plugin_);
+        if (!found && !task_.auth_soft_fail)  // the registry has refused nothing
+            return Error(Code::Unavailable, found.error().message(), Retry::Yes);
         if (!found)
             report("No credentials for " + image_.registry +
                    ", pulling anonymously: " + found.error().message());

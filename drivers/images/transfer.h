@@ -16,6 +16,8 @@ class Transfer {
 
     http::Canceller& canceller() { return canceller_; }
     int64_t read_deadline() const { return mono_now() + idle_ns_; }
+    // A pull-through cache may fetch a whole blob before it sends any of it.
+    int64_t first_byte_deadline() const { return read_deadline() + idle_ns_; }
 
     void note_activity() { active_at_ = mono_now(); }
     int64_t inactive_ns() const { return mono_now() - active_at_; }

@@ -67,10 +67,10 @@ Status enter_sandbox(const std::string& dir, const Image& lower) {
 }
 
 // Decompresses the input into the hasher and, if it is valid, into `output`.
-Status decompress(uint64_t input_size, crypto::Hasher& hasher, UniqueFd output) {
+Status decompress(crypto::Hasher& hasher, UniqueFd output) {
     DROVER_CHECK(keep_capabilities(0));
     uint64_t total = 0;
-    return decompress_file(kInputFd, input_size, [&](std::string_view bytes) -> Status {
+    return decompress_file(kInputFd, [&](std::string_view bytes) -> Status {
         total += bytes.size();
         if (total > kLayerBytesMax)
             return make_error(Code::ResourceExhausted, "it expands to more than {} GiB",
@@ -93,7 +93,7 @@ Status extract(int tar_fd) {
 
 // Extracts in a child process, alone in its PID namespace, so that an exploit of the tar parser cannot forge
 // the digest under which other jobs will find the layer.
-Status decompress_and_extract(uint64_t input_size, crypto::Hasher& hasher) {
+Status decompress_and_extract(crypto::Hasher& hasher) {
     int ends[2];
     if (::pipe(ends) != 0) return Error::from_errno("pipe");
     ::fcntl(ends[1], F_SETPIPE_SZ, 1 << 20);
@@ -103,7 +103,7 @@ Status decompress_and_extract(uint64_t input_size, crypto::Hasher& hasher) {
     if (child == 0) exit_with(extract(ends[0]));
 
     std::signal(SIGPIPE, SIG_IGN);
-    Status sent = decompress(input_size, hasher, UniqueFd(ends[1]));
+    Status sent = decompress(hasher, UniqueFd(ends[1]));
     int status = 0;
     if (::waitpid(child, &status, 0) < 0) return Error::from_errno("waitpid");
     if (WIFSIGNALED(status)) ::_exit(128 + WTERMSIG(status));
@@ -112,7 +112,7 @@ Status decompress_and_extract(uint64_t input_size, crypto::Hasher& hasher) {
     return sent;
 }
 
-Status unpack_input(std::string_view mode, const std::string& dir, uint64_t input_size, const Image& lower) {
+Status unpack_input(std::string_view mode, const std::string& dir, const Image& lower) {
     auto hasher = crypto::Hasher::sha256();  // reads OpenSSL's configuration, so it precedes the sandbox
     UniqueFd file;
     if (mode == "file") {
@@ -120,8 +120,7 @@ Status unpack_input(std::string_view mode, const std::string& dir, uint64_t inpu
         if (!file) return Error::from_errno("create a file in " + dir);
     }
     DROVER_CHECK(enter_sandbox(dir, lower));
-    DROVER_CHECK(mode == "layer" ? decompress_and_extract(input_size, hasher)
-                                 : decompress(input_size, hasher, std::move(file)));
+    DROVER_CHECK(mode == "layer" ? decompress_and_extract(hasher) : decompress(hasher, std::move(file)));
     return write_all(STDOUT_FILENO, hex(hasher.finish()));
 }
 
@@ -130,10 +129,9 @@ Status unpack_input(std::string_view mode, const std::string& dir, uint64_t inpu
 std::optional<int> run_unpack_command(int argc, char** argv) {
     const std::vector<std::string> words(argv, argv + argc);
     if (argc < 2 || words[1] != "unpack") return std::nullopt;
-    const auto size = argc >= 5 ? parse_uint(words[4]) : std::nullopt;
-    if (size && (words[2] == "digest" || words[2] == "file" || words[2] == "layer"))
-        exit_with(unpack_input(words[2], words[3], *size, {.layers = {words.begin() + 5, words.end()}}));
-    fmt::print(stderr, "usage: {} unpack digest|file|layer DIR SIZE [LOWER...]\n", words[0]);
+    if (argc >= 4 && (words[2] == "digest" || words[2] == "file" || words[2] == "layer"))
+        exit_with(unpack_input(words[2], words[3], {.layers = {words.begin() + 4, words.end()}}));
+    fmt::print(stderr, "usage: {} unpack digest|file|layer DIR [LOWER...]\n", words[0]);
     return 2;
 }
 

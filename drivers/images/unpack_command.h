@@ -2,12 +2,11 @@
 // The sandboxed process that unpacks a layer. It is a mode of the plugin's own executable, so that the plugin
 // remains a single file. It decompresses descriptor 3 and prints the SHA-256 of the result.
 //
-//   PLUGIN unpack digest DIR SIZE           does nothing else
-//   PLUGIN unpack file DIR SIZE             saves the result as DIR/file
-//   PLUGIN unpack layer DIR SIZE LOWER...   applies it on top of these layers, which fills
-//   writable_layer(DIR)
+//   PLUGIN unpack digest DIR           does nothing else
+//   PLUGIN unpack file DIR             saves the result as DIR/file
+//   PLUGIN unpack layer DIR LOWER...   applies it on top of these layers, which fills writable_layer(DIR)
 //
-// DIR is an empty directory. While the input is shorter than SIZE bytes, the process waits for it to grow.
+// DIR is an empty directory. While the input has an exclusive flock, the process waits for it to grow.
 #pragma once
 #include <optional>
 

@@ -14,18 +14,32 @@ from typing import Any
 
 from dockerd import Dockerd
 from drover import Agent, task, wait_for
-from image_builder import ARCHITECTURE, Image, busybox_image, compress, digest, file, layer
+from image_builder import ARCHITECTURE, Image, busybox_image, compress, digest, directory, file, layer, symlink
 from image_node import ImageJob, ImageNode
 from image_registry import AUTH, BASIC, DOCKER, OCI, ImageRegistry
-from registry_proxy import Fault, Misbehaviour, RegistryProxy
+from registry_proxy import SLOW_START_SECONDS, Fault, Misbehaviour, RegistryProxy
 from require import require, require_program
 
 require(os.geteuid() == 0, "needs root")
 
 registry = ImageRegistry(bearer=True)
 registry.env["SSL_CERT_FILE"] = registry.env["SSL_CERT_DIR"] = "/nonexistent"  # loading the system's CAs is slow
+registry.env["PATH"] = f"{registry.dir}:{os.environ['PATH']}"
 proxy, storage = RegistryProxy(registry), RegistryProxy(registry, tokens=False)
 node = ImageNode(registry.env, f'gc {{ image_delay = "1h" }}\nauth {{ config = "{registry.auth_file}" }}')
+
+# The responses to consecutive requests for a layer, and whether a pull by Docker 20.10 survives them too.
+LAYER_FAULTS: dict[str, tuple[list[Fault], bool]] = {
+    "unavailable": ([503], True),
+    "forbidden": ([403], True),
+    "missing": ([404], True),
+    "bad-request": ([400], True),
+    "changed": ([Misbehaviour.CHANGE_BYTES], False),
+    "scanner-page": ([b"<html>scanning</html>"], False),
+    "range-refused": ([Misbehaviour.CUT, 416], True),
+    "range-unknown": ([Misbehaviour.CUT, 501], True),
+    "range-earlier": ([Misbehaviour.CUT, Misbehaviour.EARLIER_RANGE], True),
+}
 
 
 def setUpModule() -> None:
@@ -69,10 +83,34 @@ class PullCase(unittest.TestCase):
 
 
 class Oci(PullCase):
-    def test_a_layer_is_requested_again_after_an_error(self) -> None:
-        for status in (503, 403):
-            with self.subTest(status):
-                self.assertGreater(proxy.requests(self.survives(f"status{status}", [status])), 1)
+    def test_faulty_responses_for_a_layer(self) -> None:
+        for tag, (faults, docker_survives) in LAYER_FAULTS.items():
+            if docker_survives or not isinstance(self, Docker):
+                with self.subTest(tag):
+                    self.assertEqual(proxy.faults[self.survives(tag, list(faults))], [])
+
+    def test_wrong_sizes_with_right_digests(self) -> None:
+        for tag, error in (("larger", 1000), ("smaller", -1000)):
+            with self.subTest(tag):
+                manifest = registry.upload("app", sample(tag))
+                manifest["layers"][-1]["size"] += error
+                registry.push_manifest(f"app:{tag}", manifest)
+                self.runs(tag)
+
+    def test_configuration_keys_in_any_case(self) -> None:
+        registry.push("app:case", Image(sample("case").layers, {"user": "999", "ENV": ["PATH=/bin", "A=b"]}))
+        self.assertEqual(self.start("app:case", script="echo $(id -u) $A").output(), "999 b")
+
+    def test_paths_that_depend_on_other_entries(self) -> None:
+        lower = sample("paths").extend(directory("old", mtime=1), symlink("link", "/nowhere"))
+        for tag, entries, script, output in [
+            ("time", [directory("old", mtime=1234), file("old/new")], "stat -c %Y /old", "1234"),
+            ("dots", [file("opt/a/../w", "found")], "cat /opt/w", "found"),
+            ("dangling", [file("link/a/b", "found")], "cat /link/a/b", "found"),
+        ]:
+            with self.subTest(tag):
+                registry.push(f"app:{tag}", lower.extend(*entries))
+                self.assertEqual(self.start(f"app:{tag}", script=script).output(), output)
 
     def test_a_layer_resumes_where_its_connection_broke(self) -> None:
         for blob in (self.survives("once", [Misbehaviour.CUT]), self.survives("always", Misbehaviour.CUT_UNLESS_RANGE)):
@@ -137,12 +175,17 @@ class Docker(Oci):
         wait_for("the driver", lambda: cls.agent.driver_healthy(cls.agent.get("/v1/nodes")[0], "docker"))
 
     def start(self, name: str, **config: Any) -> ImageJob:
-        config |= {"image": f"{proxy.host}/{name}", "network_mode": "host", "args": ["cat", "/name"]}
+        config |= {"image": f"{proxy.host}/{name}", "network_mode": "host",
+                   "args": ["sh", "-ec", config.pop("script", "cat /name")]}
         return ImageJob(self.agent, task(driver="docker", Config=config))
 
 
 class OciOnly(PullCase):
     """Cases that Docker 20.10 fails, and drover's own configuration and messages."""
+
+    def set_auth(self, config: dict[str, Any]) -> None:
+        registry.auth_file.write_text(json.dumps(config))
+        self.addCleanup(registry.auth_file.write_text, "{}")
 
     def test_zstd_in_a_docker_manifest_below_nested_indexes(self) -> None:
         image = sample("nested")
@@ -200,11 +243,81 @@ class OciOnly(PullCase):
             wait_for("the upper layer", lambda: proxy.requests(top_blob(image)))
         self.assertEqual(run.output(), "parallel")
 
-    def test_storage_gets_no_credentials(self) -> None:
-        with RegistryProxy(registry) as asking:  # it responds with a challenge of its own
-            self.survives("asking", [asking.host, storage.host])
-            self.assertEqual([request.authorization for request in asking.seen], [None])
+    def test_a_registry_or_repository_has_moved_to_a_host_with_its_own_tokens(self) -> None:
+        registry.push("moved:1", sample("moved"))
+        for path in ("/v2/", "/v2/moved/"):
+            with self.subTest(path), RegistryProxy(registry) as front:
+                registry.trust(front.host)
+                front.faults[path] = proxy.host
+                self.assertEqual(node.run(f"{front.host}/moved:1").output(), "moved")
+
+    def test_other_hosts_get_only_their_own_credentials(self) -> None:
+        image = sample("asking")
+        registry.push("app:asking", image)
+        with RegistryProxy(registry) as asking:
+            proxy.faults[top_blob(image)] = asking.host
+            self.runs("asking", auth=[AUTH])
+            self.assertEqual([request.authorization for request in asking.seen],
+                             [None, None, f"Bearer {asking.tokens.pop()}"])
+            asking.login = f"Basic {BASIC}"
+            self.set_auth({"auths": {asking.host: {"auth": BASIC}}})
+            self.survives("own", asking.host)
+        self.survives("silent", storage.host)
         self.assertEqual({request.authorization for request in storage.seen}, {None})
+        self.assertEqual(proxy.requests("placeholder"), 0)
+
+    def test_each_blob_comes_from_a_source_that_has_it(self) -> None:
+        with RegistryProxy(registry) as mirror:
+            conf = registry.containers / "registries.conf"
+            self.addCleanup(conf.unlink)
+            conf.write_text(f'[[registry]]\nlocation = "{proxy.host}"\n'
+                            f'[[registry.mirror]]\nlocation = "{mirror.host}"\ninsecure = true')
+            cases: list[tuple[Fault | list[Fault], int]] = [
+                (404, 1), (503, 1), (Misbehaviour.CHANGE_BYTES, 1), ([503, Misbehaviour.CUT], 0)]
+            for number, (fault, upstream_requests) in enumerate(cases):
+                with self.subTest(fault):
+                    image = sample(f"mirror{number}")
+                    registry.push(f"app:mirror{number}", image)
+                    mirror.faults[top_blob(image)] = fault
+                    self.runs(f"mirror{number}")
+                    self.assertEqual(proxy.requests(top_blob(image)), upstream_requests)
+
+    def test_a_cache_may_take_the_whole_timeout_for_the_first_byte(self) -> None:
+        image = sample("slow")
+        registry.push("app:slow", image)
+        proxy.faults[top_blob(image)] = Misbehaviour.SLOW_START
+        with ImageNode(registry.env, f'pull_activity_timeout = "{SLOW_START_SECONDS * 1.95}s"') as own:
+            self.assertEqual(own.run(f"{proxy.host}/app:slow").output(), "slow")
+
+    def test_a_cached_image_starts_while_credentials_or_certificates_are_unusable(self) -> None:
+        helper = registry.dir / "docker-credential-broken"
+        helper.write_text("#!/bin/sh\necho session expired; exit 1")
+        helper.chmod(0o755)
+        registry.push("cached:latest", sample("cached"))
+        with RegistryProxy(registry) as front:
+            registry.trust(front.host)
+            node.run(f"{front.host}/cached").output()
+            shutil.rmtree(registry.containers / "certs.d" / front.host)
+            for auth, cause in (({}, "certificate"), ({"credsStore": "broken"}, "session expired")):
+                with self.subTest(cause):
+                    self.set_auth(auth)
+                    run = node.run(f"{front.host}/cached")
+                    self.assertEqual(run.output(), "cached")
+                    self.assertRegex(run.events(), f"Using the cached image.*{cause}")
+
+    def test_keys_and_entries_of_the_auth_file(self) -> None:
+        self.addCleanup(setattr, proxy, "login", None)
+        registry.push("app:keys", sample("keys"))
+        proxy.login = f"Basic {BASIC}"
+        token = registry.token(["repository:app:pull"])
+        proxy.tokens.add(token)
+        right, wrong = {"auth": BASIC}, {"username": "other", "password": "wrong"}
+        for auths in ({f"https://{proxy.host}/": right}, {f"https://{proxy.host}/project": right},
+                      {f"{proxy.host}/ap": wrong, f"{proxy.host}/app": right, f"{proxy.host}0": wrong},
+                      {proxy.host: {"registrytoken": token}}):
+            with self.subTest(list(auths)):
+                self.set_auth({"auths": auths})
+                self.runs("keys", force_pull=True)
 
     def test_passwords_and_identity_tokens(self) -> None:
         self.addCleanup(setattr, proxy, "login", None)
@@ -213,8 +326,7 @@ class OciOnly(PullCase):
         self.assertRegex(self.start("app:login").failure(), "access denied.*wrong login")
         self.runs("login", auth=[AUTH])
         proxy.login = "refresh me"
-        registry.auth_file.write_text(json.dumps({"auths": {proxy.host: {"identitytoken": proxy.login}}}))
-        self.addCleanup(registry.auth_file.write_text, "{}")
+        self.set_auth({"auths": {proxy.host: {"identitytoken": proxy.login}}})
         self.runs("login")
 
     def test_client_certificates_and_insecure_and_blocked_registries(self) -> None:

@@ -201,7 +201,7 @@ class Access(unittest.TestCase):
         secret = named("secret")
         node.run(registry.push("secret:1", secret), auth=[AUTH]).output()
         proxy.faults[top_blob(secret)] = 404
-        self.assertIn("image not found", node.run(publish("app:by-blob", secret)).failure())
+        self.assertIn("does not have it", node.run(publish("app:by-blob", secret)).failure())
         claimed = [digest(data) for data in secret.layers]
         for tag, layers in {"new": named("decoy").layers, "cached": busybox_image().layers * 2}.items():
             node.run(publish("app:base", named("base"))).output()
@@ -312,7 +312,7 @@ class BadInput(unittest.TestCase):
         image = named("bad")
         pinned = registry.push_manifest("app:pinned", registry.upload("app", named("pinned")))["digest"]
         proxy.faults[pinned] = json.dumps(registry.upload("app", image)).encode()
-        self.refused(f"{proxy.host}/app@{pinned}", "does not match its digest")
+        self.refused(f"{proxy.host}/app@{pinned}", "does not match its digest", True)
         foreign = Image(image.layers, architecture="s390x")
         registry.push_index("app:foreign", [foreign])
         self.refused(f"{proxy.host}/app:foreign", "not available for this node's platform")
@@ -320,7 +320,7 @@ class BadInput(unittest.TestCase):
         self.refused(publish("app:count", Image(image.layers, diff_ids=[digest(b"")])), "lists 2 layers")
         self.refused(publish("app:path", Image(image.layers[1:], diff_ids=["sha256:../x"])), "expected a SHA-256")
         proxy.faults[top_blob(image)] = compress(named("dab").layers[-1])
-        self.refused(publish("app:damaged", image), "does not match its digest")
+        self.refused(publish("app:damaged", image), "does not match its digest", True)
 
     def test_bad_layers(self) -> None:
         outside = Path(self.enterContext(tempfile.TemporaryDirectory()))

@@ -7,6 +7,7 @@ import http.server
 import json
 import ssl
 import threading
+import time
 import urllib.parse
 import uuid
 from typing import Any, Iterator, NamedTuple
@@ -14,6 +15,7 @@ from typing import Any, Iterator, NamedTuple
 from image_registry import BASIC, ImageRegistry
 
 Response = tuple[int, dict[str, str], bytes]
+SLOW_START_SECONDS = 5
 RELAYED = ("Content-Type", "Content-Length", "Content-Range", "Accept-Ranges", "Docker-Content-Digest",
            "Docker-Distribution-Api-Version", "WWW-Authenticate")
 
@@ -22,7 +24,10 @@ class Misbehaviour(enum.Enum):
     CUT = enum.auto()  # closes the connection halfway
     CUT_UNLESS_RANGE = enum.auto()
     IGNORE_RANGE = enum.auto()
+    EARLIER_RANGE = enum.auto()
+    CHANGE_BYTES = enum.auto()
     EXPIRE_TOKENS = enum.auto()
+    SLOW_START = enum.auto()  # waits for SLOW_START_SECONDS before it responds
 
 
 # An HTTP status, another body, a host to redirect to, or an event for which the response waits halfway.
@@ -115,7 +120,15 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             self.server.tokens.clear()
         if fault is Misbehaviour.IGNORE_RANGE:
             del self.headers["Range"]
+        if fault is Misbehaviour.EARLIER_RANGE and self.headers["Range"]:
+            self.headers.replace_header("Range", "bytes=10-")
+        if fault is Misbehaviour.SLOW_START:
+            time.sleep(SLOW_START_SECONDS)
         status, headers, body = self.issue_token() if self.path.startswith("/token") else self.fetch()
+        if fault is Misbehaviour.CHANGE_BYTES:
+            body = body[:100] + bytes(byte ^ 1 for byte in body[100:104]) + body[104:]
+        if self.path == "/v2/" and "WWW-Authenticate" in headers:
+            headers["WWW-Authenticate"] += ',scope="repository:placeholder:pull"'
         if isinstance(fault, bytes):
             return status, {"Content-Type": headers.get("Content-Type", "text/plain")}, fault
         return status, headers, body
