@@ -15,7 +15,7 @@ namespace {
 struct OnNode {
     std::vector<const model::Allocation*> placed, updated;
     std::vector<AllocPtr> stopped;
-    std::vector<AllocPtr> kept;  // failed replicas, whose capacity the plan must leave free
+    std::vector<model::Allocation> kept;  // capacity that the plan must leave free
 };
 
 // Why the node cannot take its part of the plan; empty when it can.
@@ -29,7 +29,7 @@ std::string refusal(const State& state, const std::string& node_id, const OnNode
     if (!node_ready(*node)) return "node is not eligible";
     NodeUsage held = state.usage_of(node_id), placed;
     if (part.stopped.empty())
-        for (const auto& record : part.kept) add_usage(held, *record->alloc);
+        for (const auto& kept : part.kept) add_usage(held, kept);
     for (const auto& record : part.stopped)
         if (holds_resources(*record)) subtract_usage(held, *record->alloc);
     for (const auto* alloc : part.placed) {
@@ -102,8 +102,8 @@ CheckedPlan check_plan(const State& state, cmd::Plan plan) {
         if (auto record = state.alloc(stop.alloc_id()))
             parts[record->alloc->node_id()].stopped.push_back(record);
     if (const auto job = plan.placements().empty() ? nullptr : state.job(plan.namespace_(), plan.job_id()))
-        for (const auto& record : replicas_keeping_capacity(state, *job))
-            parts[record->alloc->node_id()].kept.push_back(record);
+        for (const auto& kept : kept_capacity(state, *job))
+            parts[kept.on_node.node_id()].kept.push_back(kept.on_node);
 
     CheckedPlan checked;
     std::set<std::string> refused;

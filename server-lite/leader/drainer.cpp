@@ -38,6 +38,14 @@ int64_t deadline(const Term& term, SuspendDetector& awake, const model::DrainStr
     if (const auto age = awake.step_age()) due = std::max(due, now - *age + length);
     return std::max(due, since + std::min(length, term.replica().config.failover_heartbeat_ttl()));
 }
+
+// Replicas may have started or failed while there was no leader, so a new one first lets the clients report.
+bool awaits_client_reports(const Term& term, const model::DrainStrategy& strategy) {
+    constexpr int64_t kReportsNs = 10 * kSecond;
+    const int64_t since = term.steady_since(), length = strategy.deadline();
+    return strategy.started_at() < since && term.replica().runtime.unix_now() - since <
+                                                (length > 0 ? std::min(kReportsNs, length / 4) : kReportsNs);
+}
 }  // namespace
 
 void Drainer::begin(const State& state) {
@@ -114,6 +122,7 @@ bool Drainer::move_some(const std::string& node_id) {
     const auto state = replica_.store.snapshot();  // has what was moved last
     const auto node = state->node(node_id);
     if (!node || !node->has_drain_strategy() || drainable_allocs(*state, node_id).empty()) return false;
+    if (awaits_client_reports(term_, node->drain_strategy())) return true;
     cmd::Command command;
     auto& move = *command.mutable_alloc_transition();
     std::set<JobId> jobs;

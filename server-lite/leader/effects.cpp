@@ -10,6 +10,7 @@ namespace {
 
 // Batch work may have been kept off a failed replica's capacity; see scheduler/kept_capacity.cpp.
 void add_kept_capacity(const AllocRecord& failed, const State& state, Effects& out) {
+    if (const auto previous = updated_predecessor(state, failed)) add_kept_capacity(*previous, state, out);
     out.nodes.emplace(failed.brief.node_id);
     if (const auto node = state.node(failed.brief.node_id)) out.freed_classes.insert(node->computed_class());
     if (const auto of = state.namespaces.get(failed.brief.ns); of && !of->quota().empty())
@@ -18,15 +19,18 @@ void add_kept_capacity(const AllocRecord& failed, const State& state, Effects& o
 
 void add_kept_capacity(const std::string& ns, const std::string& job_id, const State& state, Effects& out) {
     if (state.failed_replicas.empty()) return;
-    for (const auto& failed : failed_replicas(state, job_key(ns, job_id)))
+    for (const auto& failed : replicas_at_risk(state, job_key(ns, job_id)))
         add_kept_capacity(*failed, state, out);
 }
 
 void add_alloc(const AllocRecord* before, const AllocRecord* after, const State& state, Effects& out) {
     const auto& alloc = after ? after->brief : before->brief;
     if (after && !alloc.deployment_id.empty()) out.deployments.emplace(alloc.deployment_id);
-    if (before && is_failed_replica(*before) && !(after && is_failed_replica(*after)))
+    if (before && may_need_replacement(*before) && !(after && may_need_replacement(*after)))
         add_kept_capacity(*before, state, out);
+    if (!after && !state.failed_replicas.empty() &&
+        !replicas_at_risk(state, job_key(alloc.ns, alloc.job_id)).empty())
+        add_kept_capacity(*before, state, out);  // it may have been the predecessor of one of them
     // A lower priority frees its resources for the jobs that can now preempt it.
     const bool demoted =
         before && after && before->job && after->job && after->job->priority() < before->job->priority();

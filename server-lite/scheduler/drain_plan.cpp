@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/drain_plan.h"
 
 #include "model/status.h"
+#include "model/template_errors.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/dependencies.h"
@@ -44,6 +45,12 @@ bool others_are_leaving(const State& state, const model::Node& node) {
     });
 }
 
+bool has_failing_template(const AllocRecord& record) {
+    return std::ranges::any_of(record.alloc->task_states(), [](const auto& task) {
+        return task.second.state() != model::kTaskStateDead && !model::failing_templates(task.second).empty();
+    });
+}
+
 }  // namespace
 
 std::vector<AllocPtr> drainable_allocs(const State& state, const std::string& node_id) {
@@ -72,6 +79,10 @@ std::map<AllocPtr, std::string> find_unmovable(const State& current, const model
         const State before = state;  // the placer refers to it
         Placer placer(before, wish.earlier ? *wish.earlier : *one.job, seeded, false, now);
         for (const auto& record : one.records) {
+            if (has_failing_template(*record)) {
+                unmovable[record] = "a template fails, so its replacement cannot start (see drover health)";
+                continue;
+            }
             placer.stopped(*record);
             model::AllocationMetric metric;
             auto option =

@@ -164,7 +164,8 @@ OptionalWait dependency_wait(const State& state, const model::Job& job) {
 
 OptionalWait reschedule_wait(const State& state, const model::Job& job, int64_t now) {
     OptionalWait longest;
-    for (const auto& record : failed_replicas(state, Jobs::key(job))) {
+    for (const auto& record : replicas_at_risk(state, Jobs::key(job))) {
+        if (!is_failed_replica(*record)) continue;
         const auto eval = state.eval(record->alloc->followup_eval_id());
         if (!eval || eval->status() != model::kEvalStatusPending || eval->wait_until() <= now) continue;
         // The allocations that made a deployment fail stay failed.

@@ -3,6 +3,7 @@
 
 #include "model/endings.h"
 #include "model/status.h"
+#include "model/wire_fields.h"
 #include "server-lite/state/serving.h"
 
 namespace drover::server {
@@ -10,6 +11,11 @@ namespace {
 
 std::string failed_replica_key(const AllocRecord& record) {
     return pair_key(job_key(record.brief.ns, record.brief.job_id), record.brief.id);
+}
+
+bool is_unproven_successor(const AllocRecord& record) {
+    return !record.brief.deployment_id.empty() && !record.brief.healthy.value_or(false) &&
+           !model::wire_text(record.alloc.bytes(), model::Allocation::kPreviousAllocationFieldNumber).empty();
 }
 
 }  // namespace
@@ -88,14 +94,27 @@ bool is_failed_replica(const AllocRecord& record) {
            !model::runs_to_completion(record.job->type());
 }
 
+bool may_need_replacement(const AllocRecord& record) {
+    return record.brief.terminal() ? is_failed_replica(record) : is_unproven_successor(record);
+}
+
+AllocPtr updated_predecessor(const State& state, const AllocRecord& record) {
+    AllocPtr previous;
+    for (const auto* at = &record; is_unproven_successor(*at); at = previous.get()) {
+        previous = state.alloc(at->alloc->previous_allocation());
+        if (!previous || previous->brief.create_index >= at->brief.create_index) return nullptr;
+    }
+    return previous && previous->brief.stop_reason == model::STOP_UPDATING ? previous : nullptr;
+}
+
 void index_failed_replica(State& state, const AllocRecord* before, const AllocRecord* after) {
-    if (after && is_failed_replica(*after))
+    if (after && may_need_replacement(*after))
         state.failed_replicas.set(failed_replica_key(*after), {});
-    else if (before && is_failed_replica(*before))
+    else if (before && may_need_replacement(*before))
         state.failed_replicas.erase(failed_replica_key(*before));
 }
 
-std::vector<AllocPtr> failed_replicas(const State& state, const std::string& job) {
+std::vector<AllocPtr> replicas_at_risk(const State& state, const std::string& job) {
     std::vector<AllocPtr> found;
     state.failed_replicas.scan_prefix(job.empty() ? "" : pair_key(job, ""),
                                       [&](std::string_view key, std::monostate) {

@@ -21,9 +21,13 @@ const model::TaskGroup* group_that_is_down(const State& state, const model::Job&
 
 // Returns true for a failed allocation of a service or system job that has been neither replaced nor stopped.
 bool is_failed_replica(const AllocRecord& record);
-// Updates State::failed_replicas. Either record may be null.
+// Returns true for a failed replica, and for one that a deployment has replaced and that is not healthy.
+bool may_need_replacement(const AllocRecord& record);
+// Returns the allocation that served before an update made way for this unproven one, or null.
+AllocPtr updated_predecessor(const State& state, const AllocRecord& record);
+// Updates State::failed_replicas, which has all that may need a replacement. Either record may be null.
 void index_failed_replica(State& state, const AllocRecord* before, const AllocRecord* after);
-// Returns the failed replicas of the job with this key, or of all jobs.
-std::vector<AllocPtr> failed_replicas(const State& state, const std::string& job = "");
+// Returns those of the job with this key, or of all jobs.
+std::vector<AllocPtr> replicas_at_risk(const State& state, const std::string& job = "");
 
 }  // namespace drover::server

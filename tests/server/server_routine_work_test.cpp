@@ -2,6 +2,7 @@
 // The order and the reports of voluntary stops. The generated simulation checks their number.
 #include <gtest/gtest.h>
 
+#include "model/template_errors.h"
 #include "proto/cluster/drain_plan.pb.h"
 #include "proto/cluster/health.pb.h"
 #include "proto/cluster/scaling.pb.h"
@@ -64,6 +65,46 @@ TEST_F(RoutineWorkTest, AnUpdateReplacesBrokenReplicasFirst) {
     advance(2 * kMinute);
     EXPECT_EQ(stopped(), (Names{"web.g[1]", "web.g[2]"}));
     EXPECT_NE(problem("update-waiting").description().find("It fails at"), std::string::npos);
+}
+
+TEST_F(RoutineWorkTest, ASmallerVersionFreesCapacityOnlyOnceItIsHealthy) {
+    const auto sized = [&](model::Job job, int64_t percent) {
+        job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->set_memory_mb(
+            client_.node.node_resources().memory().memory_mb() * percent / 100);
+        return job;
+    };
+    deploy(sized(service_job("web", 1), 80));
+    run(*server_, sized(testing::job("work", "batch", 1), 50));
+    for (const int64_t percent : {10, 20}) {
+        const auto old = wanted_on(client_, "web");
+        run(*server_, sized(service_job("web", 1), percent));
+        EXPECT_EQ(wanted_on(client_, "work").size(), 0u);
+        ASSERT_TRUE(client_.report(old, "complete"));
+        if (percent == 10) advance(11 * kMinute);  // the update fails
+        EXPECT_EQ(wanted_on(client_, "work").size(), 0u);
+    }
+    ASSERT_TRUE(client_.report_healthy(wanted_on(client_, "web")));
+    EXPECT_EQ(wanted_on(client_, "work").size(), 1u);
+}
+
+TEST_F(RoutineWorkTest, AReplicaWhoseTemplateFailsCannotMove) {
+    deploy(service_job("web", 1));
+    FakeClient other(server_->port());
+    ASSERT_TRUE(other.register_node());
+    NodeUpdateAllocsRequest report;
+    report.set_node_id(client_.node.id());
+    report.set_secret_id(client_.node.secret_id());
+    auto& alloc = *report.add_allocs();
+    alloc.set_id(wanted_on(client_, "web").at(0).id());
+    alloc.set_client_status("running");
+    auto& task = (*alloc.mutable_task_states())["t"];
+    task.set_state("running");
+    (*task.add_events()->mutable_details())[std::string(model::kTemplateFailing)] = "local/config";
+    ask<NodeUpdateAllocsResponse>(server_->port(), "Node.UpdateAllocs", report);
+    DrainPlanRequest dry_run;
+    dry_run.set_id(client_.node.id());
+    EXPECT_EQ(ask<DrainPlanResponse>(server_->port(), "Drains.Plan", dry_run).plan().allocations(0).action(),
+              "cannot-move");
 }
 
 TEST_F(RoutineWorkTest, ASystemJobSurvivesAMisspelledVolume) {

@@ -31,8 +31,9 @@ std::pair<std::string, std::string> drain_action(const State& state, const Alloc
                                            "stops only at the drain's deadline, or with -force",
                                            obstacle)};
     if (!obstacle.empty())
-        return {"cannot-move", fmt::format("Cannot move: {}. It stops last, and the service is then {}",
-                                           obstacle, serves_elsewhere(state, record) ? "degraded" : "down")};
+        return {"cannot-move",
+                fmt::format("Cannot move: {}. It stops last, and after the drain the service is {}", obstacle,
+                            serves_elsewhere(state, record) ? "degraded" : "down")};
     return {"move", single ? "Moves; the service is down until the replacement has started"
                            : "Moves to another node"};
 }

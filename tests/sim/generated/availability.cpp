@@ -85,6 +85,16 @@ void check_kept_capacity(Ledger& ledger, const State& state, const AllocRecord& 
                      std::string(placed.brief.name));
 }
 
+// A leader's last decision can be committed long after its death. The evaluation in that entry has its time.
+int64_t drain_decided_at(const State& state, const AllocRecord& before, const AllocRecord& after) {
+    int64_t time = 0;
+    for (const auto& eval : state.job_evals(after.brief.ns, after.brief.job_id))
+        if (eval->triggered_by() == model::kTriggerNodeDrain && eval->node_id() == after.brief.node_id &&
+            eval->create_index() > before.brief.modify_index)
+            time = std::max(time, eval->create_time());
+    return time != 0 ? time : after.brief.modify_time;
+}
+
 }  // namespace
 
 void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attempt, int64_t began,
@@ -151,7 +161,7 @@ void check_availability(Ledger& ledger, const State& state, const AllocRecord* b
         after.alloc->desired_transition().migrate() && !attempt.stopped_by_hand && node &&
         node->has_drain_strategy() && job->job_modify_index() < after.brief.modify_index)
         check_voluntary_stop(ledger, *job, attempt, node->drain_strategy().started_at(),
-                             after.brief.modify_time);
+                             drain_decided_at(state, *before, after));
 }
 
 }  // namespace drover::server::sim::generated
