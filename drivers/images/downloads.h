@@ -18,7 +18,7 @@ class Downloads {
     struct Item {
         Blob blob;
         std::string path;
-        std::string label;  // for errors
+        std::string label;   // for errors
         UniqueFd file = {};  // opened for appending, and locked
     };
 

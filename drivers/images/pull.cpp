@@ -402,9 +402,9 @@ class Puller {
     // A silent connection is replaced in time for the new one to deliver.
     Transfer transfer_{pull_.activity_timeout_ns > 0 ? pull_.activity_timeout_ns / 2 : kMinute};
     Resolved resolved_;
-    std::optional<Downloads> downloads_;              // never set for an archive
-    std::set<std::string> layer_downloads_;           // digests
-    std::set<size_t> present_;                        // the layers that are cached or staged
+    std::optional<Downloads> downloads_;     // never set for an archive
+    std::set<std::string> layer_downloads_;  // digests
+    std::set<size_t> present_;               // the layers that are cached or staged
     std::string step_;
 };
 

@@ -11,7 +11,7 @@ namespace drover::drivers::images {
 
 struct Resolved {
     Registries registries;  // the first has served the manifest
-    std::string digest;  // of the manifest or index that the name refers to
+    std::string digest;     // of the manifest or index that the name refers to
     // These are empty if `digest` is the known one.
     std::string manifest_digest;
     Manifest manifest;

@@ -154,9 +154,16 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
                       {StopOperation::Restart, now, now - std::max(waited, caller_waited),
                        by_template && waited >= model::template_deadline(group)});
     if (by_template && budget.is_free(record)) return {};
-    if (!records_restarts(state))
-        for (const auto& replica : replicas_of(state, job, group))
-            if (is_down(state, group, *replica.record, now)) budget.take(*replica.record);
+    // The grant to an unproven allocation is not stored, so it seems to serve until it reports the restart.
+    const auto is_about_to_restart = [&](const AllocRecord& other) {
+        const auto turn = turns_.find(other.alloc->id());
+        return turn != turns_.end() && turn->second.settles_at > mono && is_serving(state, other) &&
+               count_restarts(*other.alloc) <= turn->second.restarts;
+    };
+    for (const auto& replica : replicas_of(state, job, group))
+        if (records_restarts(state) ? is_about_to_restart(*replica.record)
+                                    : is_down(state, group, *replica.record, now))
+            budget.take(*replica.record);
     if (const auto refusal = budget.check(record))
         return {.held_by = refusal->awaited.record->alloc->id(), .reason = describe(*refusal)};
     if (!records_restarts(state)) return {};

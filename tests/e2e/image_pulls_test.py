@@ -298,7 +298,7 @@ class OciOnly(PullCase):
             registry.trust(front.host)
             node.run(f"{front.host}/cached").output()
             shutil.rmtree(registry.containers / "certs.d" / front.host)
-            for auth, cause in (({}, "certificate"), ({"credsStore": "broken"}, "session expired")):
+            for auth, cause in (({"credsStore": ""}, "certificate"), ({"credsStore": "broken"}, "session expired")):
                 with self.subTest(cause):
                     self.set_auth(auth)
                     run = node.run(f"{front.host}/cached")
