@@ -135,7 +135,15 @@ bool was_deployed(const State& state, const model::Job& job) {
 std::string unmet_dependencies(const State& state, const model::Job& job) {
     if (job.dependencies().empty() || job.stop()) return {};
     const auto summary = state.summary(job.namespace_(), job.id());
-    return summary ? model::describe_dependencies(*summary) : "";
+    auto unmet = summary ? model::describe_dependencies(*summary) : "";
+    // A restore can bring back the wait of a service's version that has been deployed since.
+    const auto runs_it = [&](const AllocPtr& one) {
+        return one->job->job_modify_index() == job.job_modify_index();
+    };
+    if (!unmet.empty() && job.type() == model::kJobTypeService &&
+        std::ranges::any_of(state.job_allocs(job.namespace_(), job.id()), runs_it))
+        unmet.clear();
+    return unmet;
 }
 
 const model::DependencyStatus* recorded_status(const SummaryPtr& summary,
