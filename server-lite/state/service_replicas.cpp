@@ -18,6 +18,20 @@ bool is_unproven_successor(const AllocRecord& record) {
            !model::wire_text(record.alloc.bytes(), model::Allocation::kPreviousAllocationFieldNumber).empty();
 }
 
+// A lower count takes effect only after the canaries of its version are promoted.
+int64_t count_in_effect(const State& state, const model::Job& job, const model::TaskGroup& group) {
+    int64_t count = group.count();
+    const auto deployment =
+        group.update().canary() > 0 ? state.latest_deployment(job.namespace_(), job.id()) : nullptr;
+    if (!deployment || !deployment->task_groups().contains(group.name())) return count;
+    const auto& part = deployment->task_groups().at(group.name());
+    if (part.desired_canaries() == 0 || part.promoted()) return count;
+    for (const auto& record : outdated_allocs(state, job))
+        if (record->alloc.task_group() == group.name())
+            count = std::max(count, model::find_group(*record->job, group.name())->count());
+    return count;
+}
+
 }  // namespace
 
 std::vector<ServiceReplica> replicas_of(const State& state, const model::Job& job,
@@ -26,7 +40,7 @@ std::vector<ServiceReplica> replicas_of(const State& state, const model::Job& jo
     std::vector<ServiceReplica> replicas;
     std::map<AllocPtr, int64_t> restarts;
     std::map<std::string_view, AllocPtr> newest;  // by name or node; live allocations take precedence
-    int64_t missing = group.count();
+    int64_t missing = count_in_effect(state, job, group);
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         if (record->alloc.task_group() != group.name()) return;
         if (const int64_t at = restart_time(*record)) restarts.emplace(latest_replacement(state, record), at);
