@@ -74,6 +74,7 @@ class ProductionGuide(unittest.TestCase):
         self.cluster.form()
         self.customers = Customers([client.ip for client in self.cluster.clients])
         self.addCleanup(self.customers.finished.set)
+        self.history: list[str] = []
         self.unused = set(re.findall(r"(?m)^## (.*)", GUIDE))
 
     def follow(self, title: str, node: str = "client-1") -> str:
@@ -85,8 +86,17 @@ class ProductionGuide(unittest.TestCase):
             done = self.server.cli(*shlex.split(line, comments=True)[1:], ok=False)
             output += done.stdout + done.stderr
             self.assertEqual(done.returncode, int("# exits with 1" in line), done.stdout + done.stderr)
-            self.assertEqual(self.customers.lost, [])
+            self.assertEqual(self.customers.lost, [], self.history)
         return output
+
+    def watch_catalog(self) -> None:
+        """Records the shop's registrations, which tell whether drover or a proxy has lost a request."""
+        last = None
+        while not self.customers.finished.wait(0.25):
+            instances = sorted(one["Port"] for one in self.server.get("/v1/service/shop"))
+            if instances != last:
+                self.history.append(f"{time.strftime('%X')} {instances}")
+            last = instances
 
     def running(self, job: str) -> list[Any]:
         return [alloc for alloc in self.server.allocs(job) if alloc["ClientStatus"] == "running"]
@@ -119,6 +129,7 @@ class ProductionGuide(unittest.TestCase):
         logs = self.follow("Start")
         self.assertEqual(set(re.findall(r'(?m)^\[(\d)\] .*"GET / ', logs)), set("012"))
         self.customers.start()
+        threading.Thread(target=self.watch_catalog, daemon=True).start()
         self.wait_for_page("release 1, key a")
         self.follow("Deploy")
         self.assertIn('job "migrate" had to succeed', self.follow("A failed deploy"))

@@ -139,6 +139,9 @@ class SecureCluster(abc.ABC, Generic[ServerT, ClientT]):
         self.wait_rendered()
         for pid, started in self._start_times.items():
             assert process_start(pid) == started, f"the task of {JOB} with PID {pid} was killed or restarted"
+        # After a restore, allocations are pending until their node has reported.
+        wait_for("no allocation is pending",
+                 lambda: all(alloc["ClientStatus"] != "pending" for alloc in self.leader().allocs(JOB)))
         allocs = {alloc["ID"]: alloc["ClientStatus"] for alloc in self.leader().allocs(JOB)}
         assert allocs == dict.fromkeys(self._allocs, "running"), allocs
 
