@@ -148,7 +148,8 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     std::erase_if(requests_, [&](const auto& one) { return mono - one.second.last > kRequestLapseNs; });
     auto& request = requests_.try_emplace(record.alloc->id(), Request{mono, mono}).first->second;
     request.last = mono;
-    const int64_t waited = mono - request.first;
+    // The entry may date from an earlier change, whose wait a crash of the task has ended.
+    const int64_t waited = std::min(mono - request.first, caller_waited > 0 ? caller_waited : INT64_MAX);
     // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
     StopBudget budget(state, job, group,
                       {StopOperation::Restart, now, now - std::max(waited, caller_waited),

@@ -271,7 +271,7 @@ void Client::request_restart(const std::string& id, int64_t since) {
     request.set_node_id(node_.id());
     request.set_secret_id(node_.secret_id());
     request.set_alloc_id(id);
-    request.set_waited(world.unix_now() - since);
+    request.set_waited(world.unix_now() - since + 1);  // 0 means unknown
     const auto again = [this, id, since] {
         memory_.restarts_due.erase(id);
         request_restart(id, since);
