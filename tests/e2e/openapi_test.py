@@ -177,6 +177,8 @@ class Responses(unittest.TestCase):
             for target in ("exec?task=t&command=%5B%22true%22%5D", "port-forward?port=http", "upload?path=alloc/new"):
                 self.call(f"GET {local}/{target}", status=101)
             self.call(f"PUT {local}/signal", {"Signal": "SIGCONT"})
+            for method in ("PUT", "GET"):
+                self.call(method + " /v1/allocation/{alloc_id}/restart-turn")
             self.call(f"PUT {local}/restart")
             self.call(f"PUT {local}/pause", {"Task": "t", "ScheduleState": "run"})
             for method in ("PUT", "GET"):
@@ -210,7 +212,7 @@ class Responses(unittest.TestCase):
             self.wait("/v1/node/{node_id}/devices")
             self.get("/v1/", "nodes?resources=true&os=true", "node/{node_id}", "node/{node_id}/allocations",
                      "node/{node_id}/devices", "client/stats", "client/identity", "client/gc", "plugins",
-                     "plugins/versions")
+                     "plugins/versions", "node/{node_id}/drain-plan")
             self.call("PUT /v1/client/metadata", {"Meta": {"rack": "r1", "connect.log_level": None}})
             self.call("GET /v1/client/metadata")
             wait_for("the GPU", lambda: "GPU-0" in str(self.agent.get(f"/v1/node/{self.ids['node_id']}/devices")))
