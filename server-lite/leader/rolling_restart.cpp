@@ -150,21 +150,23 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     request.last = mono;
     // The entry may date from an earlier change, whose wait a crash of the task has ended.
     const int64_t waited = std::min(mono - request.first, caller_waited > 0 ? caller_waited : INT64_MAX);
+    // An unproven allocation's restart uses no budget, but it must not seem to serve until that is reported.
+    std::set<std::string_view> about_to_restart;
+    for (const auto& [id, turn] : turns_)
+        if (const auto other = state.alloc(id); other && id != record.brief.id && records_restarts(state) &&
+                                                restart_time(*other) == 0 && turn.settles_at > mono &&
+                                                is_serving(state, *other) &&
+                                                count_restarts(*other->alloc) <= turn.restarts)
+            about_to_restart.insert(id);
     // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
     StopBudget budget(state, job, group,
                       {StopOperation::Restart, now, now - std::max(waited, caller_waited),
-                       by_template && waited >= model::template_deadline(group)});
+                       by_template && waited >= model::template_deadline(group)},
+                      about_to_restart);
     if (by_template && budget.is_free(record)) return {};
-    // The grant to an unproven allocation is not stored, so it seems to serve until it reports the restart.
-    const auto is_about_to_restart = [&](const AllocRecord& other) {
-        const auto turn = turns_.find(other.alloc->id());
-        return turn != turns_.end() && turn->second.settles_at > mono && is_serving(state, other) &&
-               count_restarts(*other.alloc) <= turn->second.restarts;
-    };
-    for (const auto& replica : replicas_of(state, job, group))
-        if (records_restarts(state) ? is_about_to_restart(*replica.record)
-                                    : is_down(state, group, *replica.record, now))
-            budget.take(*replica.record);
+    if (!records_restarts(state))
+        for (const auto& replica : replicas_of(state, job, group))
+            if (is_down(state, group, *replica.record, now)) budget.take(*replica.record);
     if (const auto refusal = budget.check(record))
         return {.held_by = refusal->awaited.record->alloc->id(), .reason = describe(*refusal)};
     if (!records_restarts(state)) return {};
