@@ -78,7 +78,7 @@ set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "ca-certificates, iptables, passwd, runc, tzdata")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "ca-certificates, iptables, libcurl4 (>= 7.87), passwd, runc, tzdata")
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "e2fsprogs, skopeo")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS
   "containernetworking-plugins, docker.io, git, default-jre-headless, pci.ids, qemu-system-x86, tini")

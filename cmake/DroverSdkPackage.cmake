@@ -46,7 +46,7 @@ set(CPACK_PACKAGE_DESCRIPTION \"Libraries, headers, protocol files and a test ho
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS \"@depends@\")
-set(CPACK_DEBIAN_PACKAGE_RECOMMENDS \"libarchive-dev, libisal-dev, libyaml-dev\")  # for the optional components
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS \"libarchive-dev, libcurl4, libisal-dev, libyaml-dev\")  # for the optional components
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_INSTALL_CMAKE_PROJECTS \"@PROJECT_BINARY_DIR@;drover;plugin-sdk;/\"

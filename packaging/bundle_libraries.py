@@ -24,11 +24,13 @@ def output(*command: str | Path) -> str:
 
 def shared_libraries(prefix: Path) -> set[Path]:
     """Returns the libraries, other than glibc's, that the installed programs load directly or indirectly."""
-    listing = output("ldd", prefix / "bin/drover", prefix / "libexec/drover/drover-confined",
+    curl = Path(output("cc", "-print-file-name=libcurl.so.4").strip())  # loaded at run time
+    listing = output("ldd", curl, prefix / "bin/drover", prefix / "libexec/drover/drover-confined",
                      *(prefix / "lib/drover/plugins").iterdir())
     if missing := re.search(r"(\S+) => not found", listing):
         sys.exit(f"cannot bundle {missing[1]}: it is not installed; run tools/setup and build again")
-    return {Path(path) for name, path in re.findall(r"(\S+) => (.+) \(0x", listing) if not GLIBC.fullmatch(name)}
+    linked = re.findall(r"(\S+) => (.+) \(0x", listing)
+    return {curl} | {Path(path) for name, path in linked if not GLIBC.fullmatch(name)}
 
 
 def owning_packages(files: list[Path]) -> set[str]:

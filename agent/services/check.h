@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "http/response_reader.h"
+#include "http/headers.h"
 
 namespace drover::agent {
 

@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "crypto/digest.h"
 #include "drivers/images/limits.h"
+#include "http/gzip_decoder.h"
 
 namespace drover::drivers::images {
 namespace {
@@ -40,6 +41,11 @@ class BlobDownload {
         if (size_ != expected_ || (size_ == 0 && item_.blob.digest != sha256_hex("")))
             DROVER_CHECK(fetch_rest());
         Status status = verify_digest(hex(hasher_.finish()), item_.blob.digest);
+        // Storage may label a gzip layer as encoded, so the label counts only once the digest does not match.
+        if (!status && labelled_gzip_ && !decode_) {
+            DROVER_CHECK(start_over_decoding());
+            return run();
+        }
         if (status) return {};
         ::unlink(item_.path.c_str());
         return std::move(status).error().with_retry(Retry::Yes);
@@ -57,6 +63,16 @@ class BlobDownload {
             transfer_.note_activity();
         }
         return Error(Code::Cancelled, "cancelled");
+    }
+
+    Status start_over_decoding() {
+        if (::ftruncate(item_.file.get(), 0) != 0 || ::lseek(item_.file.get(), 0, SEEK_SET) != 0)
+            return Error::from_errno("truncate " + item_.path);
+        received_ -= std::exchange(size_, 0);
+        hasher_ = crypto::Hasher::sha256();
+        decode_ = true;
+        use_range_ = false;  // a range would refer to the encoded bytes
+        return {};
     }
 
     Status fetch_rest() {
@@ -104,7 +120,11 @@ class BlobDownload {
         };
         DROVER_CHECK(source.connect(failure));
         DROVER_TRY(const auto reply, source.get_blob(item_.blob.digest, use_range_ ? size_ : 0, failure));
-        const auto [start, blob_size] = range_of(*reply);
+        auto [start, blob_size] = range_of(*reply);
+        const bool encoded = http::is_gzip_encoded(reply->headers());
+        labelled_gzip_ = labelled_gzip_ || encoded;
+        const auto decoder = decode_ && encoded ? std::make_unique<http::GzipDecoder>() : nullptr;
+        if (decoder) blob_size.reset();
         if (!start || *start > size_) {
             use_range_ = false;
             return lost("the response does not have the requested byte range");
@@ -112,14 +132,17 @@ class BlobDownload {
         expected_ = blob_size.value_or(item_.blob.size);
         const uint64_t before = size_;
         uint64_t position = *start;
+        const auto store = [&](std::string_view bytes) {
+            const uint64_t known = std::min<uint64_t>(size_ - position, bytes.size());
+            position += bytes.size();
+            return append(bytes.substr(known));
+        };
         for (int64_t deadline = transfer_.first_byte_deadline();; deadline = transfer_.read_deadline()) {
             const auto piece = reply->read(deadline);
             if (!piece) return source.connection_error(piece.error());
             if (piece->empty()) break;
             transfer_.note_activity();
-            const uint64_t known = std::min<uint64_t>(size_ - position, piece->size());
-            position += piece->size();
-            DROVER_CHECK(append(std::string_view(*piece).substr(known)));
+            DROVER_CHECK(decoder ? decoder->write(*piece, store) : store(*piece));
         }
         // Without a length, a second response that ends at the same place shows that the blob is that short.
         if (size_ >= expected_ || (!blob_size && position == before)) return {};
@@ -150,6 +173,8 @@ class BlobDownload {
     const uint64_t received_max_;
     uint64_t expected_ = item_.blob.size;
     bool use_range_ = true;
+    bool labelled_gzip_ = false;  // a response had that Content-Encoding
+    bool decode_ = false;
     std::optional<Error> write_error_;  // no other source can help with it
     crypto::Hasher hasher_ = crypto::Hasher::sha256();
     uint64_t size_ = 0;  // of the file

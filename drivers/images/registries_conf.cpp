@@ -177,14 +177,6 @@ Status check_pull_name(const ImageRef& image) {
         visible(image.text()));
 }
 
-std::string system_ca_bundle() {
-    if (const char* path = std::getenv("SSL_CERT_FILE")) return path_exists(path) ? path : "";
-    for (const char* path : {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
-                             "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"})
-        if (path_exists(path)) return path;
-    return "";
-}
-
 }  // namespace
 
 std::string user_config_path(const std::string& name) {
@@ -245,7 +237,7 @@ Result<http::TlsOptions> find_certificates(const Source& source) {
         break;
     }
     // The token service and the storage may have public certificates.
-    if (!options.ca_pem.empty()) options.ca_file = system_ca_bundle();
+    options.with_system_cas = true;
     return options;
 }
 

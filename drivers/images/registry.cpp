@@ -8,16 +8,13 @@
 #include "base/strings.h"
 #include "drivers/images/limits.h"
 #include "drivers/images/manifest.h"
+#include "http/gzip_decoder.h"
 #include "http/service_error.h"
 
 namespace drover::drivers::images {
 namespace {
 
 constexpr char kAccessDenied[] = "access denied; check the image name and the credentials in `auth`";
-
-bool lacks_tls(const Error& error) {
-    return error.message().find("does not speak TLS") != std::string::npos;
-}
 
 std::string basic_authorization(const Credentials& credentials) {
     return "Basic " + base64_encode(credentials.username + ":" + credentials.password);
@@ -56,19 +53,26 @@ Status Registry::ping(http::Headers& failure) {
                           source_.image.repository);
     auto tls = find_certificates(source_);
     if (!tls) return explain(Code::FailedPrecondition, "cannot read the node's certs.d", tls.error());
+    tls->allow_truncation = true;  // digests and the JSON parser detect it
     client_.emplace(
         http::ClientOptions{.tls = std::move(*tls), .proxy = http::ProxyOptions::from_environment()});
 
-    const auto ask = [&](const std::string& scheme) -> Result<Routed> {
+    const auto ask = [&](const std::string& scheme, http::Cause& cause) -> Result<Routed> {
         DROVER_TRY(home_,
                    http::parse_url(scheme + (name == "docker.io" ? "registry-1.docker.io" : name) + "/v2/"));
-        return follow({.url = home_.text(), .canceller = &transfer_.canceller()}, transfer_.read_deadline());
+        return follow({.url = home_.text(), .canceller = &transfer_.canceller()}, transfer_.read_deadline(),
+                      cause);
     };
-    auto pong = ask("https://");
+    http::Cause cause = http::Cause::None, plain_cause = cause;
+    auto pong = ask("https://", cause);
+    const bool lacks_tls = cause == http::Cause::NoTls;
     // Docker also accepts plain HTTP on loopback.
-    if (!pong && (source_.insecure || (is_loopback_registry(name) && lacks_tls(pong.error()))))
-        if (auto plain = ask("http://"); plain || lacks_tls(pong.error())) pong = std::move(plain);
-    if (!pong) return connection_error(pong.error());
+    if (!pong && (source_.insecure || (is_loopback_registry(name) && lacks_tls)))
+        if (auto plain = ask("http://", plain_cause); plain || lacks_tls) {
+            pong = std::move(plain);
+            cause = plain_cause;
+        }
+    if (!pong) return connection_error(pong.error(), cause);
 
     const http::Response response = http::read_error_response(*pong->reply);
     if (response.status == 401 && !is_external(pong->url)) {
@@ -96,6 +100,8 @@ Result<std::string> Registry::get_manifest(const std::string& version, http::Hea
     DROVER_TRY(const Reply reply,
                send(make_request("GET", "manifests/" + version, accept_manifests()), false, failure));
     auto text = reply->read_all(transfer_.read_deadline(), kDocumentBytesMax);
+    if (text && http::is_gzip_encoded(reply->headers()) && text->starts_with("\x1f\x8b"))
+        text = http::gunzip(*text, kDocumentBytesMax);
     if (!text && text.error().code() == Code::ResourceExhausted) return std::move(text).context("manifest");
     if (!text) return connection_error(text.error());
     transfer_.note_activity();
@@ -130,11 +136,14 @@ http::Request Registry::make_request(std::string method, const std::string& path
 }
 
 // Follows redirects here, because each origin has its own authorization.
-Result<Registry::Routed> Registry::follow(const http::Request& request, int64_t deadline) {
+Result<Registry::Routed> Registry::follow(const http::Request& request, int64_t deadline,
+                                          http::Cause& cause) {
     DROVER_TRY(http::Url url, http::parse_url(request.url));
     for (int redirects = 0; redirects <= http::kRedirectsMax; ++redirects) {
         http::Request hop = request;
         hop.url = url.text();
+        hop.cause = &cause;
+        hop.headers.emplace_back("Accept-Encoding", "identity");
         std::string sent = authorization(url);
         if (!sent.empty()) hop.headers.emplace_back("Authorization", sent);
         DROVER_TRY(Reply reply, client_->begin(std::move(hop), deadline));
@@ -148,8 +157,10 @@ Result<Registry::Routed> Registry::follow(const http::Request& request, int64_t 
 
 Result<Registry::Reply> Registry::send(http::Request request, bool is_blob, http::Headers& failure) {
     for (std::set<std::string> logins;;) {
-        auto routed = follow(request, is_blob ? transfer_.first_byte_deadline() : transfer_.read_deadline());
-        if (!routed) return connection_error(routed.error());
+        http::Cause cause = http::Cause::None;
+        auto routed =
+            follow(request, is_blob ? transfer_.first_byte_deadline() : transfer_.read_deadline(), cause);
+        if (!routed) return connection_error(routed.error(), cause);
         const int status = routed->reply->status();
         if (status == 200 || (is_blob && status == 206)) return std::move(routed->reply);
 
@@ -215,13 +226,13 @@ Result<std::string> Registry::fetch_token(Challenge challenge, const Credentials
                                           http::Headers& failure) const {
     if (credentials.username.empty() && credentials.identity_token.empty() && !credentials.empty())
         return credentials.registry_token;
-    // A registry that rewrites the repository's name says so in its challenge.
-    std::string scope = challenge.parameters["scope"];
-    if (scope.empty()) scope = fmt::format("repository:{}:pull", repository_path());
+    const std::string scope = fmt::format("repository:{}:pull", repository_path());
     std::string parameters = "scope=" + percent_encode(scope, "-._");
     const auto add = [&](std::string_view name, const std::string& value) {
         if (!value.empty()) parameters += fmt::format("&{}={}", name, percent_encode(value, "-._"));
     };
+    // A registry that rewrites the repository's name says so in its challenge.
+    if (challenge.parameters["scope"] != scope) add("scope", challenge.parameters["scope"]);
     add("service", challenge.parameters["service"]);
     http::Request request{.url = challenge.parameters["realm"],
                           .redirects_max = http::kRedirectsMax,
@@ -238,8 +249,10 @@ Result<std::string> Registry::fetch_token(Challenge challenge, const Credentials
         request.headers = {{"Content-Type", "application/x-www-form-urlencoded"}};
         request.body = parameters;
     }
+    http::Cause cause = http::Cause::None;
+    request.cause = &cause;
     auto response = client_->call(request, transfer_.read_deadline() - mono_now(), kDocumentBytesMax);
-    if (!response) return connection_error(std::move(response).error().context("token service"));
+    if (!response) return connection_error(std::move(response).error().context("token service"), cause);
     if (response->status != 200) {
         failure = response->headers;
         const Error error = http::service_error(request, *response).context("token service");
@@ -269,30 +282,32 @@ Error Registry::status_error(int status, const Error& cause) const {
                    cause, Retry::Yes);
 }
 
-Error Registry::connection_error(const Error& cause) const {
-    const auto mentions = [&](std::string_view text) {
-        return cause.message().find(text) != std::string::npos;
-    };
+Error Registry::connection_error(const Error& cause, http::Cause kind) const {
     const auto advise = [&](std::string_view summary) {
         return explain(Code::FailedPrecondition, summary, cause, Retry::Yes);
     };
     if (cause.code() == Code::Cancelled) return cause;
-    // An unusable proxy must not keep a cached image from starting.
-    if (cause.code() == Code::InvalidArgument && !cause.message().starts_with("proxy:"))
-        return explain(Code::FailedPrecondition, "cannot send the request", cause);
-    if (cause.code() == Code::FailedPrecondition) {
-        if (lacks_tls(cause))
+    switch (kind) {
+        case http::Cause::ProxyUnusable:  // Unavailable lets a cached image start
+            return explain(Code::Unavailable,
+                           "the proxy does not reach the registry; check https_proxy and no_proxy", cause,
+                           Retry::Yes);
+        case http::Cause::NoTls:
             return advise(
                 "the registry has no TLS; to allow that, mark it insecure in "
                 "/etc/containers/registries.conf");
-        if (mentions("certificate required") || mentions("bad certificate") || mentions("unknown ca"))
+        case http::Cause::ClientCertificate:
             return advise(
                 "the registry needs a valid client certificate; add one to /etc/containers/certs.d");
-        if (mentions("expired on"))
+        case http::Cause::ExpiredCertificate:
             return advise("the registry's certificate has expired; renew it, or check this node's clock");
-        if (mentions("certificate"))
+        case http::Cause::UntrustedCertificate:
             return advise("the registry's certificate is not trusted; add its CA to /etc/containers/certs.d");
+        default:
+            break;
     }
+    if (cause.code() == Code::InvalidArgument)
+        return explain(Code::FailedPrecondition, "cannot send the request", cause);
     return explain(Code::Unavailable, "the registry is unavailable", cause, Retry::Yes);
 }
 

@@ -23,9 +23,12 @@ std::string host_of(const std::string& name) {
     return name.substr(0, name.find('/'));
 }
 
+// Which keys of config.json apply.
+enum class AuthKeys : uint8_t { WholeRegistry, WithPaths };
+
 // Returns the best entry of a table in config.json, or null. Like Docker, it accepts any key with the name's
 // host. A key for the whole registry is best, and then the longest one that contains the repository.
-const json* find_entry(const json& config, const char* table, const std::string& name) {
+const json* find_entry(const json& config, const char* table, const std::string& name, AuthKeys keys) {
     const json *entries = member_at(config, table), *best = nullptr;
     if (!entries || !entries->is_object()) return nullptr;
     const std::string registry = host_of(name), repository = name.substr(registry.size()) + "/";
@@ -40,7 +43,7 @@ const json* find_entry(const json& config, const char* table, const std::string&
         const std::tuple rank(key == (registry == "docker.io" ? kHub : registry),
                               path == "/" || path == "/v1/" || path == "/v2/",
                               repository.starts_with(path) ? path.size() : 0);
-        if (best && rank <= best_rank) continue;
+        if ((keys == AuthKeys::WholeRegistry && !std::get<1>(rank)) || (best && rank <= best_rank)) continue;
         best = &entry;
         best_rank = rank;
     }
@@ -107,20 +110,29 @@ Result<Credentials> from_entry(const json& entry, const std::string& registry, c
     return out;
 }
 
-Result<Credentials> from_config(const std::string& path, const std::string& name) {
+Result<Credentials> from_config(const std::string& path, const std::string& name, AuthKeys keys) {
     const std::string registry = host_of(name);
     auto text = read_file(path, 1 << 20);
     if (!text) return std::move(text).error().context("auth config");
     json config = try_parse_json(*text);
     if (!config.is_object())
         return make_error(Code::InvalidArgument, "auth config {}: is not a JSON object", path);
-    if (const json* helper = find_entry(config, "credHelpers", name);
+    if (const json* helper = find_entry(config, "credHelpers", name, keys);
         helper && helper->is_string() && *helper != "")
         return from_helper(helper->get<std::string>(), registry);
-    if (const json* entry = find_entry(config, "auths", name); entry && entry->is_object())
+    if (const json* entry = find_entry(config, "auths", name, keys); entry && entry->is_object())
         return from_entry(*entry, registry, path);
-    if (std::string store = text_at(config, "credsStore"); !store.empty())
+    if (std::string store = text_at(config, "credsStore"); !store.empty() && keys == AuthKeys::WholeRegistry)
         return from_helper(store, registry);
+    return Credentials();
+}
+
+Result<Credentials> for_whole_registry(const std::string& name, const sdk::ImageSettings& plugin) {
+    if (!plugin.auth_config.empty()) {
+        DROVER_TRY(Credentials found, from_config(plugin.auth_config, name, AuthKeys::WholeRegistry));
+        if (!found.empty()) return found;
+    }
+    if (!plugin.auth_helper.empty()) return from_helper(plugin.auth_helper, host_of(name));
     return Credentials();
 }
 
@@ -136,12 +148,11 @@ Result<Credentials> find_credentials(const std::string& name, const sdk::ImageRe
                            .server = task.auth->server_address.empty() ? registry : task.auth->server_address,
                            .identity_token = ""};
     }
-    if (!plugin.auth_config.empty()) {
-        DROVER_TRY(Credentials found, from_config(plugin.auth_config, name));
-        if (!found.empty()) return found;
-    }
-    if (!plugin.auth_helper.empty()) return from_helper(plugin.auth_helper, registry);
-    return Credentials();
+    auto found = for_whole_registry(name, plugin);
+    if ((found && !found->empty()) || plugin.auth_config.empty()) return found;
+    // A key with a path must not hide a helper's credentials.
+    auto by_path = from_config(plugin.auth_config, name, AuthKeys::WithPaths);
+    return by_path && !by_path->empty() ? by_path : found;
 }
 
 std::string auth_header(const Credentials& credentials) {

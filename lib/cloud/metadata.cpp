@@ -12,13 +12,8 @@ namespace {
 
 constexpr const char* kLinkLocalService = "http://169.254.169.254";
 
-// The HTTP client begins these errors with "dial", and has no separate code for them.
-bool is_connect_failure(const Error& error) {
-    return error.message().starts_with("dial ");
-}
-
-bool is_silence(const Error& error) {
-    return is_connect_failure(error) || error.code() == Code::DeadlineExceeded;
+bool is_silence(http::Cause cause) {
+    return cause == http::Cause::Lookup || cause == http::Cause::Connect || cause == http::Cause::Timeout;
 }
 
 Error metadata_error(const http::Request& request, const http::Response& response) {
@@ -65,7 +60,7 @@ Status MetadataService::request_aws_token() {
 Result<http::Response> MetadataService::send(const http::Request& request) {
     for (http::Retrier retrier(session_.retry_policy(), &session_.canceller());;) {
         auto response = send_once(request);
-        if (!response && !responded_ && is_silence(response.error())) return response;
+        if (!response && !responded_ && is_silence(cause_)) return response;
         if (!response && request.method == "PUT" && response.error().code() == Code::DeadlineExceeded)
             return response;  // see request_aws_token()
         responded_ = true;
@@ -80,7 +75,9 @@ Result<http::Response> MetadataService::send(const http::Request& request) {
     }
 }
 
-Result<http::Response> MetadataService::send_once(http::Request request) const {
+Result<http::Response> MetadataService::send_once(http::Request request) {
+    cause_ = http::Cause::None;
+    request.cause = &cause_;
     request.canceller = &session_.canceller();
     for (int redirects = 0;; ++redirects) {
         const int64_t timeout = std::min(session_.remaining_ns(), kMetadataNs);
@@ -95,7 +92,7 @@ Result<http::Response> MetadataService::send_once(http::Request request) const {
 }
 
 Error MetadataService::explain_failure(Error error) const {
-    if (options_.presence == Presence::Unknown && !responded_ && is_silence(error))
+    if (options_.presence == Presence::Unknown && !responded_ && is_silence(cause_))
         error = Error(Code::NotFound, error.message());
     return std::move(error).context("metadata service");
 }

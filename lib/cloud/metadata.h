@@ -37,7 +37,7 @@ class MetadataService {
  private:
     Status request_aws_token();
     Result<http::Response> send(const http::Request& request);
-    Result<http::Response> send_once(http::Request request) const;
+    Result<http::Response> send_once(http::Request request);
     Error explain_failure(Error error) const;
     Error explain_rejection(const http::Request& request, const http::Response& response) const;
 
@@ -45,6 +45,7 @@ class MetadataService {
     const Options options_;
     const http::Client client_;
     bool responded_;
+    http::Cause cause_ = http::Cause::None;  // of the last request's failure
     std::optional<std::string> aws_token_;  // empty for IMDSv1; nullopt until it has been requested
     bool aws_token_timed_out_ = false;
 };

@@ -1,24 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
-# OpenSSL and zlib are linked through drover_grpc.
+# OpenSSL and zlib are linked through drover_grpc. libcurl is loaded at run time, so only its headers are needed.
 drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
   SRCS
     async.cpp
     base_url.cpp
     canceller.cpp
+    channel.cpp
     client.cpp
     client_state.cpp
     connection.cpp
-    dialer.cpp
+    curl_library.cpp
+    curl_session.cpp
     download.cpp
     exchange_machine.cpp
+    failure.cpp
     gzip_decoder.cpp
+    headers.cpp
     lookup.cpp
     proxy.cpp
-    response_reader.cpp
     retry.cpp
     service_error.cpp
     stream.cpp
+    system_cas.cpp
     tls.cpp
+    tls_client.cpp
     tls_server.cpp
     url.cpp
     vault.cpp
@@ -34,7 +39,7 @@ drover_test(NAME http DEPS http_testing
     client_test.cpp
     download_test.cpp
     proxy_test.cpp
-    response_reader_test.cpp
+    response_test.cpp
     retry_test.cpp
     tls_test.cpp
     url_test.cpp

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "http/async.h"
 
-#include <poll.h>
-
 #include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -60,11 +58,11 @@ class Runner : public std::enable_shared_from_this<Runner> {
         error_code error;
         socket_.assign(wait->fd, error);
         if (error) return wake_at(mono_now() + kRetryNs);
-        const auto event = wait->events == POLLOUT ? asio::posix::stream_descriptor::wait_write
-                                                   : asio::posix::stream_descriptor::wait_read;
-        socket_.async_wait(event, [self = shared_from_this()](error_code aborted) {
-            if (!aborted) self->go();
-        });
+
+        socket_.async_wait(asio::posix::stream_descriptor::wait_read,
+                           [self = shared_from_this()](error_code aborted) {
+                               if (!aborted) self->go();
+                           });
     }
 
     // Schedules go() to run no later than `time`. Most steps have the same deadline, so the timer is only
@@ -97,9 +95,11 @@ class Call final : public Work {
           done_(std::move(done)) {}
 
     std::optional<Wait> step() override {
+        if (reading_) return read();
         auto wait = machine_.advance();
         if (!wait) return end(std::move(wait).error());
-        return *wait ? *wait : read();
+        reading_ = !*wait;
+        return reading_ ? read() : *wait;
     }
 
  private:
@@ -108,7 +108,7 @@ class Call final : public Work {
             auto piece = machine_.read_now();
             if (!piece) return end(std::move(piece).error());
             if (!*piece && mono_now() < deadline_) return machine_.input(deadline_);
-            if (!*piece) return end(Error(Code::DeadlineExceeded, "read: i/o timeout", Retry::Yes));
+            if (!*piece) return end(to_error({Cause::Timeout}));
             if ((*piece)->empty()) break;
             body_ += **piece;
             if (body_.size() <= bytes_max_) continue;
@@ -118,7 +118,9 @@ class Call final : public Work {
             body_.resize(bytes_max_);
             break;
         }
-        return end(Response{machine_.status(), machine_.headers(), std::move(body_)});
+        Response response = machine_.head();
+        response.body = std::move(body_);
+        return end(std::move(response));
     }
 
     std::optional<Wait> end(Result<Response> result) {
@@ -132,15 +134,16 @@ class Call final : public Work {
     ExchangeMachine machine_;
     std::function<void(Result<Response>)> done_;
     std::string body_;
+    bool reading_ = false;
 };
 
 class Connect final : public Work {
  public:
-    Connect(Dialer dialer, std::function<void(Status)> done)
-        : dialer_(std::move(dialer)), done_(std::move(done)) {}
+    Connect(std::unique_ptr<Channel> channel, std::function<void(Status)> done)
+        : channel_(std::move(channel)), done_(std::move(done)) {}
 
     std::optional<Wait> step() override {
-        auto wait = dialer_.advance();
+        auto wait = channel_->connect();
         if (wait && *wait) return *wait;
         complete = [done = std::move(done_), result = wait ? Status() : Status(std::move(wait).error())] {
             done(result);
@@ -149,7 +152,7 @@ class Connect final : public Work {
     }
 
  private:
-    Dialer dialer_;
+    const std::unique_ptr<Channel> channel_;
     std::function<void(Status)> done_;
 };
 
@@ -163,11 +166,12 @@ void async_call(const asio::any_io_executor& on, const Client& client, AsyncRequ
 void async_connect(const asio::any_io_executor& on, const std::string& host, uint16_t port,
                    int64_t timeout_ns, Canceller* canceller, std::function<void(Status)> done) {
     static const auto client = std::make_shared<ClientState>(ClientOptions{.connect_ns = kHour});
-    Route route;
-    route.to.host = host;
-    route.to.port = port;
-    Dialer dialer(client, std::move(route), canceller, mono_now() + timeout_ns);
-    std::make_shared<Runner>(on, std::make_unique<Connect>(std::move(dialer), std::move(done)))->start();
+    Url to;
+    to.host = host;
+    to.port = port;
+    auto channel = std::make_unique<Channel>(
+        client, std::move(to), Channel::Options{.deadline = mono_now() + timeout_ns, .canceller = canceller});
+    std::make_shared<Runner>(on, std::make_unique<Connect>(std::move(channel), std::move(done)))->start();
 }
 
 }  // namespace drover::http

@@ -17,6 +17,7 @@ class Canceller {
     bool cancelled() const;
 
  private:
+    friend class CurlSession;
     friend class Socket;
     void add(int fd);
     void remove(int fd);

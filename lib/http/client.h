@@ -9,8 +9,8 @@
 //   InvalidArgument     invalid URL, header or certificate file
 //   Unavailable         the connection failed or was lost
 //   DeadlineExceeded    no response in time
-//   ResourceExhausted   the response is too large, or too many DNS lookups are pending
-//   FailedPrecondition  TLS negotiation or certificate verification failed
+//   ResourceExhausted   the response is too large
+//   FailedPrecondition  TLS negotiation or certificate verification failed, or libcurl is missing
 //   Cancelled           cancelled through the request's Canceller
 #pragma once
 #include <cstdint>
@@ -20,9 +20,10 @@
 #include "base/result.h"
 #include "http/canceller.h"
 #include "http/connection.h"
+#include "http/failure.h"
+#include "http/headers.h"
 #include "http/limits.h"
 #include "http/proxy.h"
-#include "http/response_reader.h"
 #include "http/tls.h"
 
 namespace drover::http {
@@ -49,17 +50,19 @@ struct Request {
     Headers headers;
     std::string body;
     std::string body_path;  // if set, the body is read from this file
-    std::string upgrade;    // protocol for the Upgrade header; see Exchange::write
+    std::string upgrade;    // protocol for the Upgrade header, on a Unix socket; see Exchange::write
     // How many redirects to follow. A redirect to another origin drops all headers that could hold
     // credentials.
     int redirects_max = 0;
     Canceller* canceller = nullptr;  // must outlive the exchange
+    Cause* cause = nullptr;          // if set, receives the cause of a failure before the response
 };
 
 struct Response {
     int status = 0;
     Headers headers;
     std::string body;
+    std::string proxy = {};  // "host:port" of a proxy that may have answered in the server's place
 
     std::string_view header(std::string_view name) const { return find_header(headers, name); }
 };
@@ -91,6 +94,7 @@ class Exchange {
     const Headers& headers() const;
     std::string_view header(std::string_view name) const;  // case-insensitive; empty if absent
     std::string_view redirect_target() const;  // the path and query of the last redirect; empty without one
+    Response with_body(std::string body) const;
 
     // Returns the next part of the body, or an empty string at its end.
     Result<std::string> read(int64_t deadline);

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "http/client_state.h"
 
-#include <poll.h>
 
-#include "http/wait.h"
 
 namespace drover::http {
 
@@ -17,23 +15,17 @@ Result<std::shared_ptr<TlsContext>> ClientState::tls() {
     return tls_;
 }
 
-Connection ClientState::take_idle(const std::string& route) {
-    std::lock_guard lock(mutex_);
-    for (size_t at = idle_.size(); at-- > 0;) {
-        if (idle_[at].route != route) continue;
-        Connection connection = std::move(idle_[at].connection);
-        idle_.erase(idle_.begin() + static_cast<ptrdiff_t>(at));
-        // Skip an idle connection that is readable, because that means the server is closing it.
-        if (!is_ready(connection.fd(), POLLIN)) return connection;
+// A proxy is always verified, by its own name, and gets no client certificate.
+Result<std::shared_ptr<TlsContext>> ClientState::proxy_tls() {
+    const std::lock_guard lock(mutex_);
+    if (!proxy_tls_) {
+        const TlsOptions& own = options.tls;
+        DROVER_TRY(proxy_tls_, TlsContext::create({.ca_file = own.ca_file,
+                                                   .ca_dir = own.ca_dir,
+                                                   .ca_pem = own.ca_pem,
+                                                   .with_system_cas = true}));
     }
-    return {};
-}
-
-void ClientState::keep_idle(std::string route, Connection connection) {
-    connection.set_canceller(nullptr);
-    std::lock_guard lock(mutex_);
-    if (idle_.size() == kIdleConnectionsMax) idle_.erase(idle_.begin());
-    idle_.push_back({std::move(route), std::move(connection)});
+    return proxy_tls_;
 }
 
 }  // namespace drover::http

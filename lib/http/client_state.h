@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// State shared by a client's requests: the lazily created TLS context and the idle connection pool.
-// Thread-safe.
+// What a client's requests share. Thread-safe.
 #pragma once
 #include <memory>
 #include <mutex>
-#include <string>
-#include <vector>
 
 #include "http/client.h"
-#include "http/connection.h"
+#include "http/curl_session.h"
 
 namespace drover::http {
 
@@ -16,21 +13,16 @@ struct ClientState {
     explicit ClientState(ClientOptions given) : options(std::move(given)) {}
 
     const ClientOptions options;
+    IdleSessions idle{kIdleConnectionsMax};
 
+    // These load the certificates at first use.
     Result<std::shared_ptr<TlsContext>> tls();
-    // Takes a pooled connection for this route, if any. Discards those that the peer has closed.
-    Connection take_idle(const std::string& route);
-    void keep_idle(std::string route, Connection connection);
+    Result<std::shared_ptr<TlsContext>> proxy_tls();
 
  private:
-    struct Idle {
-        std::string route;
-        Connection connection;
-    };
     std::mutex mutex_;
-    std::shared_ptr<TlsContext> tls_;
+    std::shared_ptr<TlsContext> tls_, proxy_tls_;
     std::shared_ptr<const tls::Identity::Pems> pems_;  // the certificates from which tls_ was built
-    std::vector<Idle> idle_;                           // the oldest first
 };
 
 }  // namespace drover::http

@@ -10,6 +10,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "http/connection.h"
+#include "http/service_error.h"
 #include "http/testing/server.h"
 
 namespace drover::http {
@@ -74,6 +75,50 @@ TEST(HttpClient, AConnectionThatWasClosedMeanwhileIsReplaced) {
     EXPECT_EQ(text(client.call({.url = server.url()}, kLong)), "200: one");
     EXPECT_EQ(text(client.call({.url = server.url()}, kLong)), "200: one");
     EXPECT_EQ(server.connections(), 2);
+}
+
+TEST(HttpClient, NeverRepeatsAWriteThatMayHaveTakenEffect) {
+    const Server server([&](Peer& peer) {
+        peer.read_request();
+        peer.answer("one");
+        peer.read_request();
+    });
+    const Client client;
+    EXPECT_EQ(text(client.call({.url = server.url()}, kLong)), "200: one");
+    EXPECT_EQ(text(client.call({.method = "PUT", .url = server.url(), .body = "x"}, kLong)), "!EOF");
+    EXPECT_EQ(server.connections(), 1);
+}
+
+TEST(HttpClient, SendsTheTargetAndHeadersUnchanged) {
+    const Server server(echo);
+    EXPECT_EQ(text(Client().call({.method = "POST",
+                                  .url = server.url("/a/../%2f%2F//b?"),
+                                  .headers = {{"host", "h"}, {"user-agent", "u"}, {"Empty", ""}}},
+                                 kLong)),
+              "200: POST /a/../%2f%2F//b? HTTP/1.1\r\nHost: h\r\nuser-agent: u\r\nEmpty:\r\nContent-Length: "
+              "0\r\n\r\n");
+}
+
+TEST(HttpClient, ChecksTheAddressThatItConnectsTo) {
+    const Server server(echo);
+    const Client client(
+        {.check_address = [](const std::string& ip) -> Status { return Error(Code::PermissionDenied, ip); }});
+    for (const char* host : {"127.0.0.1", "0x7f.1", "2130706433"})
+        EXPECT_EQ(text(client.call({.url = server.url("/", host)}, kLong)), "!127.0.0.1") << host;
+    EXPECT_EQ(client.call({.url = server.url("/", "localhost")}, kLong).error().code(),
+              Code::PermissionDenied);
+    EXPECT_EQ(server.connections(), 0);
+}
+
+// Health checks and metadata requests depend on this.
+TEST(HttpClient, IgnoresProxyVariablesByDefault) {
+    const Server server(echo), proxy(echo);
+    for (const char* name : {"http_proxy", "all_proxy"}) {
+        ::setenv(name, proxy.url().c_str(), 1);
+        EXPECT_TRUE(Client().call({.url = server.url()}, kLong));
+        ::unsetenv(name);
+    }
+    EXPECT_EQ(proxy.connections(), 0);
 }
 
 TEST(HttpClient, ReportsTimeoutsAndConnectionErrors) {
@@ -164,21 +209,24 @@ TEST_F(HttpFileTest, ReadsEarlyResponseDuringUpload) {
     Server server([](Peer& peer) {
         peer.read();
         peer.answer("too big", "413 Payload Too Large");
+        while (!peer.read().empty()) continue;
     });
     EXPECT_EQ(text(Client().call({.method = "POST", .url = server.url(), .body_path = path}, kLong)),
               "413: too big");
 }
 
-TEST(HttpClient, AnUpgradedConnectionCarriesBytesBothWaysAtOnce) {
+TEST_F(HttpFileTest, AnUpgradedConnectionCarriesBytesBothWaysAtOnce) {
     constexpr size_t kBytes = 3'000'000;  // larger than the socket buffers
-    Server server([](Peer& peer) {
-        const std::string request = peer.read_request();
-        EXPECT_NE(request.find("Connection: Upgrade\r\nUpgrade: tcp\r\n"), std::string::npos) << request;
-        peer.write("HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\nfirst");
-        for (std::string bytes; !(bytes = peer.read()).empty();) peer.write(bytes);
-    });
-    Client client;
-    auto program = client.begin({.method = "POST", .url = server.url("/start"), .upgrade = "tcp"}, kForever);
+    Server server(
+        [](Peer& peer) {
+            const std::string request = peer.read_request();
+            EXPECT_NE(request.find("Connection: Upgrade\r\nUpgrade: tcp\r\n"), std::string::npos) << request;
+            peer.write("HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\nfirst");
+            for (std::string bytes; !(bytes = peer.read()).empty();) peer.write(bytes);
+        },
+        {.unix_socket = dir_ + "/sock"});
+    Client client({.unix_socket = dir_ + "/sock"});
+    auto program = client.begin({.method = "POST", .url = "http://docker/start", .upgrade = "tcp"}, kForever);
     ASSERT_TRUE(program) << program.error().message();
     EXPECT_EQ((*program)->status(), 101);
     auto writer = std::async(std::launch::async, [&] {
@@ -189,6 +237,19 @@ TEST(HttpClient, AnUpgradedConnectionCarriesBytesBothWaysAtOnce) {
     ASSERT_TRUE(all) << all.error().message();
     EXPECT_EQ(all->size(), kBytes + 5);
     EXPECT_EQ(all->substr(0, 6), "firstz");
+}
+
+TEST_F(HttpFileTest, AnUpgradedConnectionMayEndWithoutData) {
+    const Server server(
+        [](Peer& peer) {
+            peer.read_request();
+            peer.write("HTTP/1.1 101 UPGRADED\r\n\r\n");
+        },
+        {.unix_socket = dir_ + "/sock"});
+    EXPECT_EQ(
+        text(
+            Client({.unix_socket = dir_ + "/sock"}).call({.url = "http://docker/", .upgrade = "tcp"}, kLong)),
+        "101: ");
 }
 
 TEST(HttpClient, CancelledFromAnotherThreadInEachState) {
@@ -277,6 +338,21 @@ TEST(HttpClient, AProxyThatRefusesATunnelIsNamed) {
     Client client({.proxy = {.https = fmt::format("127.0.0.1:{}", proxy.port())}});
     EXPECT_EQ(text(client.call({.url = "https://far.example/x"}, kLong)),
               fmt::format("!proxy 127.0.0.1:{}: status 407 to CONNECT far.example", proxy.port()));
+}
+
+TEST(HttpClient, AProxyThatRefusesARequestIsNamed) {
+    const Server proxy([](Peer& peer) {
+        peer.read_request();
+        peer.answer("", "403 Forbidden");
+    });
+    const auto response =
+        Client({.proxy = {.http = proxy.url()}}).call({.url = "http://far.example/"}, kLong);
+    ASSERT_TRUE(response);
+    EXPECT_EQ(
+        service_error({}, *response).message(),
+        fmt::format(
+            "bad response code: 403 (through the proxy 127.0.0.1:{}; to bypass it, add the host to no_proxy)",
+            proxy.port()));
 }
 
 TEST(HttpClient, AProxyThatIsDownIsNamed) {

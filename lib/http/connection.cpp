@@ -4,18 +4,14 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
-
-#include <array>
 
 #include "base/strings.h"
 
 namespace drover::http {
 namespace {
 
-constexpr size_t kFilePieceBytes = 1u << 20;
 constexpr size_t kTlsPieceBytes = 16u << 10;  // one TLS record
 
 Result<IoResult> io_result(ssize_t bytes, short wait_for, std::string_view doing) {
@@ -40,31 +36,27 @@ std::string errno_text(int number) {
     return to_lower(std::strerror(number));
 }
 
-void Connection::start_tls(std::shared_ptr<TlsContext> context, const std::string& host, std::string peer) {
-    tls_ = std::make_unique<TlsSession>(std::move(context), socket_.get(), host, std::move(peer));
-}
-
 void Connection::accept_tls(std::shared_ptr<TlsContext> context, std::string peer) {
-    tls_ = std::make_unique<TlsSession>(std::move(context), socket_.get(), std::move(peer));
+    transport_ = std::make_unique<TlsSession>(std::move(context), socket_.get(), std::move(peer));
 }
 
 Result<IoResult> Connection::peek(char& next) {
-    if (tls_) return tls_->peek(next);
+    if (auto* tls = server_tls()) return tls->peek(next);
     return io_result(::recv(socket_.get(), &next, 1, MSG_PEEK), POLLIN, "read");
 }
 
 Result<IoResult> Connection::read(char* to, size_t size) {
-    if (tls_) return tls_->read(to, size);
+    if (transport_) return transport_->read(to, size);
     return io_result(::recv(socket_.get(), to, size, 0), POLLIN, "read");
 }
 
 Result<IoResult> Connection::write(std::string_view bytes) {
-    if (tls_) return tls_->write(bytes);
+    if (transport_) return transport_->write(bytes);
     return io_result(::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL), POLLOUT, "write");
 }
 
 Result<IoResult> Connection::write(std::string_view head, std::string_view body) {
-    if (!tls_) {
+    if (!transport_) {
         iovec parts[] = {{const_cast<char*>(head.data()), head.size()},
                          {const_cast<char*>(body.data()), body.size()}};
         msghdr message{};
@@ -72,11 +64,12 @@ Result<IoResult> Connection::write(std::string_view head, std::string_view body)
         message.msg_iovlen = std::size(parts);
         return io_result(::sendmsg(socket_.get(), &message, MSG_NOSIGNAL), POLLOUT, "write");
     }
-    if (head.size() + body.size() <= kTlsPieceBytes) return tls_->write(fmt::format("{}{}", head, body));
-    DROVER_TRY(IoResult all, tls_->write(head));
+    if (head.size() + body.size() <= kTlsPieceBytes)
+        return transport_->write(fmt::format("{}{}", head, body));
+    DROVER_TRY(IoResult all, transport_->write(head));
     if (all.bytes < head.size()) return all;
     while (!body.empty()) {
-        DROVER_TRY(const IoResult more, tls_->write(body));
+        DROVER_TRY(const IoResult more, transport_->write(body));
         if (more.wait_for != 0) break;
         all.bytes += more.bytes;
         body.remove_prefix(more.bytes);
@@ -84,21 +77,8 @@ Result<IoResult> Connection::write(std::string_view head, std::string_view body)
     return all;
 }
 
-Result<IoResult> Connection::write_file(int file, off_t& offset, uint64_t size) {
-    if (!tls_)
-        return io_result(::sendfile(socket_.get(), file, &offset, std::min<uint64_t>(size, kFilePieceBytes)),
-                         POLLOUT, "write");
-    std::array<char, kTlsPieceBytes> piece;
-    const ssize_t got = ::pread(file, piece.data(), std::min<uint64_t>(size, piece.size()), offset);
-    if (got < 0) return Error::from_errno("read");
-    if (got == 0) return IoResult{};
-    DROVER_TRY(const IoResult sent, tls_->write({piece.data(), static_cast<size_t>(got)}));
-    offset += static_cast<off_t>(sent.bytes);
-    return sent;
-}
-
 void Connection::finish_writing() {
-    if (tls_) tls_->finish_writing();
+    if (auto* tls = server_tls()) tls->finish_writing();
     ::shutdown(socket_.get(), SHUT_WR);
 }
 

@@ -77,8 +77,7 @@ Status receive(Exchange& response, int file, uint64_t received, uint64_t total,
         DROVER_CHECK(decoder ? decoder->write(piece, store) : store(piece));
         if (options.progress) options.progress(received, total);
         // read() checks the deadline only when it waits, and an endless gzip body may have no output.
-        if (mono_now() > options.deadline)
-            return Error(Code::DeadlineExceeded, "read: i/o timeout", Retry::Yes);
+        if (mono_now() > options.deadline) return to_error({Cause::Timeout});
     }
 }
 
@@ -112,8 +111,7 @@ Status download(const Client& client, Request request, int file, ContentVersion&
         client.begin(std::move(rest), std::min(options.deadline, mono_now() + options.idle_timeout_ns)));
     if (options.on_response) options.on_response(*response);
     const Range range = parse_content_range(response->header("content-range"));
-    const std::string encoding = to_lower(response->header("content-encoding"));
-    const bool decode = options.decode && (encoding == "gzip" || encoding == "x-gzip");
+    const bool decode = options.decode && is_gzip_encoded(response->headers());
     if (received > 0 && (response->status() == 206 || response->status() == 416)) {
         // Some servers, such as S3 implementations, ignore If-Range. The response must prove its version.
         if (is_same_content(version, *response, range.total) && !decode) {

@@ -2,19 +2,15 @@
 #include "http/exchange_machine.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <sys/stat.h>
 
-#include "base/clock.h"
 #include "base/contain.h"
 #include "base/strings.h"
 
 namespace drover::http {
 namespace {
 
-Error cancelled() {
-    return make_error(Code::Cancelled, "cancelled");
-}
+constexpr long kReceiveBytes = 64L * 1024;
 
 bool is_token(std::string_view text) {
     return !text.empty() && std::all_of(text.begin(), text.end(), [](char c) {
@@ -45,49 +41,18 @@ ExchangeMachine::ExchangeMachine(std::shared_ptr<ClientState> client, Request re
     : client_(std::move(client)), request_(std::move(request)), deadline_(deadline) {}
 
 Step ExchangeMachine::advance() {
-    while (state_ != State::Done) {
-        if (is_cancelled()) return cancelled();
-        auto wait = contain("an outgoing HTTP request", [&] { return step(); });
-        if (!wait && is_cancelled()) return cancelled();
-        if (!wait && should_retry()) {
-            state_ = State::Begin;
-            continue;
-        }
-        if (!wait) return std::move(wait).error();
-        if (!*wait) continue;
-        if (mono_now() >= deadline_) return Error(Code::DeadlineExceeded, "read: i/o timeout", Retry::Yes);
-        (*wait)->until = std::min((*wait)->until, deadline_);
-        return wait;
+    for (;;) {
+        if (!channel_) DROVER_CHECK(contain("an outgoing HTTP request", [&] { return begin(); }));
+        run();
+        if (!hop_.head_done) return hop_.end ? Step(hop_.end->error()) : channel_->wait();
+        const std::string_view location = head().header("location");
+        if (request_.redirects_max == 0 || location.empty() ||
+            !is_one_of(std::to_string(head().status), {"301", "302", "303", "307", "308"}))
+            return Step();
+        // libcurl's own redirects would pass tokens in custom headers to other origins.
+        channel_.reset();
+        DROVER_CHECK(follow(location).context(fmt::format("redirected by {}", url_.authority())));
     }
-    return Step();
-}
-
-Step ExchangeMachine::step() {
-    switch (state_) {
-        case State::Begin:
-            return begin();
-        case State::Dial:
-            return dial();
-        case State::Send:
-            return send();
-        case State::SendFile:
-            return send_file();
-        case State::ReadHeaders:
-            return read_headers();
-        case State::Done:
-            break;
-    }
-    return Step();
-}
-
-// The server may have closed a pooled connection just before the request. We cannot know whether it processed
-// the request, so only safe methods are retried.
-bool ExchangeMachine::should_retry() const {
-    return reused_ && !reader_.has_begun() && is_one_of(request_.method, {"GET", "HEAD", "OPTIONS"});
-}
-
-bool ExchangeMachine::wants_new_connection() const {
-    return !request_.upgrade.empty() || to_lower(find_header(request_.headers, "connection")) == "close";
 }
 
 Status ExchangeMachine::prepare() {
@@ -100,135 +65,150 @@ Status ExchangeMachine::prepare() {
         if (!is_token(name) || !is_value(value))
             return make_error(Code::InvalidArgument, "header \"{}\": invalid character in name or value",
                               name);
-    return open_body();
-}
-
-Status ExchangeMachine::open_body() {
-    file_at_ = 0;
-    if (request_.body_path.empty()) return {};
-    file_.reset(::open(request_.body_path.c_str(), O_RDONLY | O_CLOEXEC));
-    struct stat info {};
-    if (!file_ || ::fstat(file_.get(), &info) != 0) return Error::from_errno(request_.body_path);
-    file_size_ = info.st_size;
+    if (!request_.upgrade.empty() && client_->options.unix_socket.empty())
+        return Error(Code::InvalidArgument, "a protocol upgrade needs a Unix socket");
     return {};
 }
 
-Step ExchangeMachine::begin() {
+Status ExchangeMachine::begin() {
     DROVER_CHECK(prepare());
-    DROVER_TRY(route_, route_to(client_->options, url_, Traffic::Http));
-    reader_ = ResponseReader();
-    reader_.begin(request_.method);
-    unsent_ = render();
-    sent_ = 0;
-    send_error_.reset();
-    ended_ = false;
-    if (!wants_new_connection()) connection_ = client_->take_idle(route_.name);
-    reused_ = static_cast<bool>(connection_);
-    if (reused_) {
-        connection_.set_canceller(request_.canceller);
-        state_ = State::Send;
-        return Step();
-    }
-    dialer_.emplace(client_, route_, request_.canceller, deadline_);
-    state_ = State::Dial;
-    return Step();
+    const bool exclusive =
+        !request_.upgrade.empty() || to_lower(find_header(request_.headers, "connection")) == "close";
+    channel_ = std::make_unique<Channel>(
+        client_, url_,
+        Channel::Options{.use = exclusive ? Channel::Use::Exclusive : Channel::Use::Shared,
+                         .deadline = deadline_,
+                         .canceller = request_.canceller,
+                         .cause = request_.cause,
+                         .repeatable = is_one_of(request_.method, {"GET", "HEAD", "OPTIONS"})});
+    DROVER_CHECK(channel_->open());
+    hop_ = {};
+    hop_.head.proxy = channel_->forwarding_proxy();
+    CurlSession& curl = channel_->session();
+    curl.set(CURLOPT_CUSTOMREQUEST, request_.method.c_str());
+    // libcurl would normalize a target in the URL, which breaks signed URLs.
+    curl.set(CURLOPT_REQUEST_TARGET, (head().proxy.empty() ? url_.target : url_.text()).c_str());
+    curl.set(CURLOPT_BUFFERSIZE, kReceiveBytes);
+    curl.set(CURLOPT_HEADERDATA, this);
+    curl.set(
+        CURLOPT_HEADERFUNCTION, +[](char* bytes, size_t, size_t size, void* self) -> size_t {
+            auto& machine = *static_cast<ExchangeMachine*>(self);
+            const Status taken = machine.on_header({bytes, size});
+            if (!taken) machine.hop_.end = taken;
+            return taken ? size : CURL_WRITEFUNC_ERROR;
+        });
+    // The buffer is bounded, because libcurl runs only while it is empty.
+    curl.set(CURLOPT_WRITEDATA, &hop_.body);
+    curl.set(
+        CURLOPT_WRITEFUNCTION, +[](char* bytes, size_t, size_t size, void* body) {
+            static_cast<std::string*>(body)->append(bytes, size);
+            return size;
+        });
+    set_headers();
+    return set_body();
 }
 
-std::string ExchangeMachine::render() const {
-    std::string out = fmt::format("{} {} HTTP/1.1\r\n", request_.method,
-                                  route_.proxy && !route_.tunnel ? url_.text() : url_.target);
-    auto add = [&](std::string_view name, std::string_view value) {
-        out += fmt::format("{}: {}\r\n", name, value);
-    };
-    auto has = [&](std::string_view name) {
-        return std::any_of(request_.headers.begin(), request_.headers.end(),
-                           [&](const auto& header) { return to_lower(header.first) == name; });
-    };
-    if (!has("host")) add("Host", url_.authority());
-    if (!has("user-agent")) add("User-Agent", "drover");
-    if (route_.proxy && !route_.tunnel && !route_.proxy->user_info.empty())
-        add("Proxy-Authorization", "Basic " + base64_encode(route_.proxy->user_info));
+// For libcurl, "Name;" is a header with an empty value, and "Name:" removes one of its defaults.
+void ExchangeMachine::set_headers() {
+    auto& lines = hop_.header_lines;
+    if (find_header(request_.headers, "host").empty()) lines.push_back("Host: " + url_.authority());
     for (const auto& [name, value] : request_.headers)
-        if (!is_one_of(to_lower(name), {"content-length", "transfer-encoding"})) add(name, value);
-    const auto length = file_ ? static_cast<uint64_t>(file_size_) : request_.body.size();
-    if (length > 0 || is_one_of(request_.method, {"POST", "PUT", "PATCH"}))
-        add("Content-Length", std::to_string(length));
-    if (!request_.upgrade.empty()) {
-        add("Connection", "Upgrade");
-        add("Upgrade", request_.upgrade);
+        if (!is_one_of(to_lower(name), {"content-length", "transfer-encoding"}))
+            lines.push_back(trim(value).empty() ? name + ";" : fmt::format("{}: {}", name, value));
+    if (!request_.upgrade.empty())
+        lines.insert(lines.end(), {"Connection: Upgrade", "Upgrade: " + request_.upgrade});
+    lines.insert(lines.end(), {"Accept:", "Content-Type:", "Expect:"});
+    auto& list = hop_.header_list;
+    list.resize(lines.size());
+    for (size_t i = 0; i < lines.size(); ++i)
+        list[i] = {lines[i].data(), i + 1 < lines.size() ? &list[i + 1] : nullptr};
+    channel_->session().set(CURLOPT_HTTPHEADER, list.data());
+}
+
+Status ExchangeMachine::set_body() {
+    CurlSession& curl = channel_->session();
+    if (request_.method == "HEAD") {
+        curl.set(CURLOPT_NOBODY, 1L);
+    } else if (!request_.body_path.empty()) {
+        hop_.file.reset(::open(request_.body_path.c_str(), O_RDONLY | O_CLOEXEC));
+        struct stat info {};
+        if (!hop_.file || ::fstat(hop_.file.get(), &info) != 0) return Error::from_errno(request_.body_path);
+        hop_.file_bytes_left = static_cast<size_t>(info.st_size);
+        curl.set(CURLOPT_UPLOAD, 1L);
+        curl.set(CURLOPT_INFILESIZE_LARGE, curl_off_t{info.st_size});
+        curl.set(CURLOPT_READDATA, this);
+        curl.set(
+            CURLOPT_READFUNCTION, +[](char* to, size_t, size_t size, void* self) {
+                return static_cast<ExchangeMachine*>(self)->read_upload(to, size);
+            });
+    } else if (!request_.body.empty() || is_one_of(request_.method, {"POST", "PUT", "PATCH"})) {
+        curl.set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request_.body.size()));
+        curl.set(CURLOPT_POSTFIELDS, request_.body.data());
     }
-    return out + "\r\n" + request_.body;
+    return {};
 }
 
-Step ExchangeMachine::dial() {
-    DROVER_TRY(auto wait, dialer_->advance());
-    if (wait) return wait;
-    connection_ = dialer_->take();
-    dialer_.reset();
-    state_ = State::Send;
-    return Step();
-}
-
-Step ExchangeMachine::send() {
-    auto io = connection_.write(std::string_view(unsent_).substr(sent_));
-    if (!io) return on_send_error(std::move(io).error());
-    if (io->wait_for != 0) return Wait{connection_.fd(), io->wait_for, deadline_};
-    sent_ += io->bytes;
-    if (sent_ < unsent_.size()) return Step();
-    unsent_.clear();
-    state_ = file_ ? State::SendFile : State::ReadHeaders;
-    return Step();
-}
-
-Step ExchangeMachine::send_file() {
-    if (file_at_ == file_size_) {
-        state_ = State::ReadHeaders;
-        return Step();
+size_t ExchangeMachine::read_upload(char* to, size_t size) {
+    if (hop_.file_bytes_left == 0) return 0;
+    const ssize_t got = ::read(hop_.file.get(), to, std::min(size, hop_.file_bytes_left));
+    if (got <= 0) {
+        hop_.end = got < 0
+                       ? Error::from_errno(request_.body_path)
+                       : make_error(Code::Aborted, "{} became shorter while it was sent", request_.body_path);
+        return CURL_READFUNC_ABORT;
     }
-    auto io = connection_.write_file(file_.get(), file_at_, static_cast<uint64_t>(file_size_ - file_at_));
-    if (!io) return on_send_error(std::move(io).error());
-    if (io->wait_for != 0) return Wait{connection_.fd(), io->wait_for, deadline_};
-    if (io->bytes == 0)
-        return make_error(Code::Aborted, "{} became shorter while it was sent", request_.body_path);
-    return Step();
+    hop_.file_bytes_left -= static_cast<size_t>(got);
+    return static_cast<size_t>(got);
 }
 
-// Saves a write error and goes on to read the response, because a server may send a rejection and close the
-// connection before it has read the whole request.
-Step ExchangeMachine::on_send_error(Error error) {
-    send_error_ = std::move(error);
-    state_ = State::ReadHeaders;
-    return Step();
-}
-
-Step ExchangeMachine::read_headers() {
-    const auto buffer = reader_.buffer();
-    auto io = connection_.read(buffer.data(), buffer.size());
-    if (io && io->wait_for != 0) return Wait{connection_.fd(), io->wait_for, deadline_};
-    if (!io || io->bytes == 0) {
-        // If sending the request failed too, report that error, unless the read failed for a more specific
-        // reason such as the TLS alert "certificate required".
-        if (send_error_ && (io || io.error().code() == Code::Unavailable)) return std::move(*send_error_);
-        if (!io) return std::move(io).error();
-        DROVER_CHECK(reader_.end());
-        return Error(Code::Unavailable, "unexpected EOF", Retry::Yes);
+Status ExchangeMachine::on_header(std::string_view line) {
+    Headers& headers = hop_.head.headers;
+    hop_.head_bytes += line.size();
+    if (hop_.head_bytes > kHeadBytesMax)
+        return channel_->fail({.cause = Cause::Malformed,
+                               .detail = fmt::format("its headers are longer than {} bytes", kHeadBytesMax)});
+    if (headers.size() > kHeadersMax)
+        return channel_->fail(
+            {.cause = Cause::Malformed, .detail = fmt::format("it has more than {} headers", kHeadersMax)});
+    if (hop_.head_done) return {};  // a trailer
+    if (line.starts_with("HTTP/")) {
+        headers.clear();  // those of an interim response
+    } else if (line.starts_with(' ') || line.starts_with('\t')) {
+        if (!headers.empty()) headers.back().second += fmt::format(" {}", trim(line));
+    } else if (line.starts_with('\r') || line.starts_with('\n')) {
+        hop_.head.status = static_cast<int>(channel_->session().get(CURLINFO_RESPONSE_CODE));
+        hop_.head_done = head().status >= 200 || head().status == 101;
+        if (!hop_.head_done || request_.upgrade.empty()) return {};
+        DROVER_TRY(Socket socket, channel_->duplicate_socket());
+        upgraded_ = Connection(std::move(socket));
+    } else if (const size_t colon = line.find(':'); colon != line.npos) {
+        headers.emplace_back(line.substr(0, colon), trim(line.substr(colon + 1)));
     }
-    reader_.add(io->bytes);
-    DROVER_TRY(const bool complete, reader_.read_head());
-    return complete ? on_headers() : Step();
+    return {};
 }
 
-Step ExchangeMachine::on_headers() {
-    const std::string location(find_header(headers(), "location"));
-    if (request_.redirects_max > 0 && !location.empty() &&
-        is_one_of(std::to_string(status()), {"301", "302", "303", "307", "308"})) {
-        DROVER_CHECK(follow(location).context(fmt::format("redirected by {}", url_.authority())));
-        state_ = State::Begin;
-        return Step();
-    }
-    raw_ = !request_.upgrade.empty() && (status() == 101 || status() == 200);
-    state_ = State::Done;
-    return Step();
+void ExchangeMachine::run() {
+    const auto done = channel_->run();
+    if (hop_.end) return;  // a callback knows the cause
+    if (!done && upgraded_ && channel_->session().run() == CURLE_GOT_NOTHING &&
+        done.error().code() != Code::Cancelled)
+        hop_.end = Status();  // libcurl does not count status 101 as a response
+    else if (!done)
+        hop_.end = done.error();
+    else if (*done)
+        hop_.end = check_complete();
+}
+
+// libcurl accepts a connection that closes within the headers, or without TLS's close_notify.
+Status ExchangeMachine::check_complete() const {
+    if (!hop_.head_done) return channel_->fail({.cause = Cause::Disconnected, .detail = "unexpected EOF"});
+    if (!url_.tls || client_->options.tls.allow_truncation || channel_->session().server_tls.closed_cleanly())
+        return {};
+    const bool framed = request_.method == "HEAD" || head().status == 204 || head().status == 304 ||
+                        !head().header("content-length").empty() ||
+                        to_lower(head().header("transfer-encoding")).ends_with("chunked");
+    return framed ? Status()
+                  : channel_->fail({.cause = Cause::Disconnected, .detail = "read: unexpected EOF"});
 }
 
 Status ExchangeMachine::follow(std::string_view location) {
@@ -241,11 +221,10 @@ Status ExchangeMachine::follow(std::string_view location) {
             return !is_one_of(to_lower(header.first), {"accept", "accept-language", "connection",
                                                        "content-type", "if-range", "range", "user-agent"});
         });
-    if (status() == 303 || (status() < 303 && request_.method == "POST")) {
+    if (head().status == 303 || (head().status < 303 && request_.method == "POST")) {
         if (request_.method != "HEAD") request_.method = "GET";
         request_.body.clear();
         request_.body_path.clear();
-        file_.reset();
     }
     // OAuth and AWS send credentials in forms.
     if (!trusted && !request_.body.empty() &&
@@ -253,46 +232,17 @@ Status ExchangeMachine::follow(std::string_view location) {
         return make_error(Code::FailedPrecondition, "refusing to send a form to another origin ({})",
                           next.origin());
     request_.url = next.text();
-    finish();
     return {};
-}
-
-// Returns the connection to the pool if it is reusable.
-std::string ExchangeMachine::finish() {
-    ended_ = true;
-    if (!raw_ && reader_.keeps_alive() && !send_error_ && !wants_new_connection())
-        client_->keep_idle(route_.name, std::move(connection_));
-    connection_ = Connection();
-    return "";
 }
 
 Result<std::optional<std::string>> ExchangeMachine::read_now() {
     using Piece = std::optional<std::string>;
-    while (!ended_) {
-        if (raw_) {
-            if (std::string rest = reader_.take_rest(); !rest.empty()) return Piece(std::move(rest));
-        } else {
-            DROVER_TRY(std::string piece, reader_.read_body());
-            if (!piece.empty()) return Piece(std::move(piece));
-            if (reader_.is_done()) return Piece(finish());
-        }
-        const auto buffer = reader_.buffer();
-        auto io = connection_.read(buffer.data(), buffer.size());
-        if (is_cancelled()) return cancelled();
-        if (!io) return std::move(io).error();
-        input_events_ = io->wait_for;
-        if (io->wait_for != 0) return Piece();
-        reader_.add(io->bytes);
-        if (io->bytes > 0) continue;
-        if (!raw_) DROVER_CHECK(reader_.end());
-        ended_ = true;
-    }
+    if (hop_.body.empty() && !hop_.end) run();
+    if (!hop_.body.empty()) return Piece(std::exchange(hop_.body, {}));
+    if (!hop_.end) return Piece();
+    channel_.reset();  // frees the connection for the next request
+    if (!*hop_.end) return hop_.end->error();
     return Piece("");
-}
-
-Result<IoResult> ExchangeMachine::write(std::string_view bytes) {
-    if (is_cancelled()) return cancelled();
-    return connection_.write(bytes);
 }
 
 }  // namespace drover::http

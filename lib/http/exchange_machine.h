@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs one request: connects, sends it, reads the response headers and follows redirects. A non-blocking
-// state machine (see wait.h), used by both Exchange and async_call().
+// Runs one request with libcurl, and follows redirects. A non-blocking state machine (see wait.h), used by
+// both Exchange and async_call().
 #pragma once
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/fd.h"
-#include "http/client_state.h"
-#include "http/dialer.h"
-#include "http/wait.h"
+#include "http/channel.h"
 
 namespace drover::http {
 
@@ -20,60 +19,48 @@ class ExchangeMachine {
     // Continues the request without blocking. Returns the event to wait for, or nullopt once the response
     // headers have been read.
     Step advance();
-    int status() const { return reader_.status(); }
-    const Headers& headers() const { return reader_.headers(); }
+    const Response& head() const { return hop_.head; }  // without a body
     std::string_view redirect_target() const { return redirects_ > 0 ? url_.target : std::string_view(); }
 
     // Call this after advance() has completed. Returns the next part of the body, or "" at its end. Returns
     // nullopt if no data is available yet: wait for the event from input() and call again.
     Result<std::optional<std::string>> read_now();
-    Wait input(int64_t until) const { return {connection_.fd(), input_events_, until}; }
-    Result<IoResult> write(std::string_view bytes);
-    void finish_writing() { connection_.finish_writing(); }
-    int fd() const { return connection_.fd(); }
+    Wait input(int64_t until) const { return channel_ ? channel_->session().wait(until) : Wait{}; }
+    void forget_cause() { channel_->forget_cause(); }
+    Connection& upgraded() { return upgraded_; }  // only for writing
 
  private:
-    // Begin -> [Dial] -> Send -> [SendFile] -> ReadHeaders -> Done. A redirect returns to Begin.
-    enum class State { Begin, Dial, Send, SendFile, ReadHeaders, Done };
+    // The request to one URL, and its response.
+    struct Hop {
+        std::vector<std::string> header_lines;
+        std::vector<curl_slist> header_list;  // points into header_lines
+        UniqueFd file;
+        size_t file_bytes_left = 0;
+        Response head;
+        size_t head_bytes = 0;  // including interim responses and trailers
+        bool head_done = false;
+        std::string body;           // received, and not yet read
+        std::optional<Status> end;  // set once the transfer has ended
+    };
 
-    Step step();
-    Step begin();
-    Step dial();
-    Step send();
-    Step send_file();
-    Step read_headers();
-    Step on_send_error(Error error);
-    Step on_headers();
-    Status follow(std::string_view location);
+    Status begin();
     Status prepare();
-    Status open_body();
-    std::string render() const;
-    bool should_retry() const;
-    bool wants_new_connection() const;
-    bool is_cancelled() const { return request_.canceller && request_.canceller->cancelled(); }
-    std::string finish();
+    void set_headers();
+    Status set_body();
+    size_t read_upload(char* to, size_t size);
+    void run();
+    Status check_complete() const;
+    Status on_header(std::string_view line);
+    Status follow(std::string_view location);
 
     const std::shared_ptr<ClientState> client_;
     Request request_;
     const int64_t deadline_;
     int redirects_ = 0;
-
-    State state_ = State::Begin;
     Url url_;
-    Route route_;
-    std::optional<Dialer> dialer_;
-    Connection connection_;
-    bool reused_ = false;  // the connection came from the pool
-    std::string unsent_;
-    size_t sent_ = 0;  // offset into unsent_
-    UniqueFd file_;
-    off_t file_at_ = 0;
-    off_t file_size_ = 0;
-    std::optional<Error> send_error_;
-    ResponseReader reader_;
-    short input_events_ = 0;
-    bool raw_ = false;  // upgraded to another protocol
-    bool ended_ = false;
+    Hop hop_;
+    Connection upgraded_;
+    std::unique_ptr<Channel> channel_;  // last, because libcurl refers to the other members
 };
 
 }  // namespace drover::http

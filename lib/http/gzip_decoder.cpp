@@ -5,7 +5,26 @@
 
 #include <array>
 
+#include "base/strings.h"
+
 namespace drover::http {
+
+bool is_gzip_encoded(const Headers& headers) {
+    const std::string encoding = to_lower(find_header(headers, "content-encoding"));
+    return encoding == "gzip" || encoding == "x-gzip";
+}
+
+Result<std::string> gunzip(std::string_view body, uint64_t bytes_max) {
+    std::string out;
+    GzipDecoder decoder;
+    DROVER_CHECK(decoder.write(body, [&](std::string_view bytes) -> Status {
+        out += bytes;
+        if (out.size() <= bytes_max) return {};
+        return make_error(Code::ResourceExhausted, "the response has more than {} bytes", bytes_max);
+    }));
+    DROVER_CHECK(decoder.finish());
+    return out;
+}
 
 GzipDecoder::GzipDecoder() : stream_(std::make_unique<z_stream>()) {
     constexpr int kGzipWindow = 16 + MAX_WBITS;

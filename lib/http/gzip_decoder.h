@@ -6,10 +6,15 @@
 #include <string_view>
 
 #include "base/result.h"
+#include "http/headers.h"
 
 struct z_stream_s;
 
 namespace drover::http {
+
+bool is_gzip_encoded(const Headers& headers);
+// Decodes a whole body. Returns ResourceExhausted above `bytes_max`.
+Result<std::string> gunzip(std::string_view body, uint64_t bytes_max);
 
 class GzipDecoder {
  public:

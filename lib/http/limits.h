@@ -9,7 +9,7 @@
 namespace drover::http {
 
 constexpr size_t kUrlBytesMax = 2u << 20;  // large, because `alloc exec` passes its command in the URL
-// Size limit for the status line and headers together. It also applies to chunk headers and trailers.
+// Size limit for the status line and headers together. It includes interim responses and trailers.
 constexpr size_t kHeadBytesMax = 256u << 10;
 constexpr size_t kHeadersMax = 1000;
 constexpr uint64_t kBodyBytesMax = 64u << 20;  // default for responses that are read into memory

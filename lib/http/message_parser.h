@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Beast's HTTP/1.1 parser with plain strings as storage, for the client and the server. Beast's own message
+// Beast's HTTP/1.1 parser with plain strings as storage. Beast's own message
 // classes throw for a header of more than 64 KiB.
 #pragma once
 #include <string>
@@ -8,7 +8,7 @@
 #include <boost/beast/http/basic_parser.hpp>
 
 #include "base/files.h"
-#include "http/response_reader.h"
+#include "http/headers.h"
 
 namespace drover::http {
 

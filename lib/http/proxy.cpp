@@ -5,6 +5,7 @@
 #include <boost/asio/ip/network_v4.hpp>
 #include <boost/asio/ip/network_v6.hpp>
 
+#include "base/host_port.h"
 #include "base/strings.h"
 
 namespace drover::http {
@@ -60,7 +61,25 @@ bool matches(const std::string& entry, const Url& url, const std::optional<ip::a
     return url.host == host || ends_with(url.host, "." + host);
 }
 
+Result<Proxy> parse_proxy(const std::string& text) {
+    constexpr uint16_t kSocksPort = 1080;
+    const size_t end = text.find("://");
+    const std::string scheme = end == text.npos ? "http" : to_lower(text.substr(0, end));
+    const std::string rest = text.substr(end == text.npos ? 0 : end + 3);
+    const bool socks = scheme == "socks5" || scheme == "socks5h";
+    if (!socks && scheme != "http" && scheme != "https")
+        return make_error(Code::InvalidArgument,
+                          "unsupported scheme {:?}: expected http, https, socks5 or socks5h", scheme);
+    DROVER_TRY(Url url, parse_url((scheme == "https" ? "https://" : "http://") + rest));
+    if (socks && url.port == 80 && !rest.substr(0, rest.find('/')).ends_with(":80")) url.port = kSocksPort;
+    return Proxy{std::move(url), socks};
+}
+
 }  // namespace
+
+std::string Proxy::name() const {
+    return join_host_port(url.host, url.port);
+}
 
 ProxyOptions ProxyOptions::from_environment() {
     const char* in_cgi = std::getenv("REQUEST_METHOD");
@@ -68,21 +87,17 @@ ProxyOptions ProxyOptions::from_environment() {
             variable("https_proxy", "HTTPS_PROXY"), variable("no_proxy", "NO_PROXY")};
 }
 
-Result<std::optional<Url>> proxy_for(const ProxyOptions& options, const Url& url) {
+Result<std::optional<Proxy>> proxy_for(const ProxyOptions& options, const Url& url) {
     const std::string& text = url.tls ? options.https : options.http;
-    if (text.empty() || url.host == "localhost") return std::optional<Url>();
+    if (text.empty() || url.host == "localhost") return std::optional<Proxy>();
     const auto address = address_of(url.host);
-    if (address && address->is_loopback()) return std::optional<Url>();
+    if (address && address->is_loopback()) return std::optional<Proxy>();
     for (const std::string& entry : split(to_lower(options.no_proxy), ','))
         if (const std::string_view trimmed = trim(entry);
             !trimmed.empty() && matches(std::string(trimmed), url, address))
-            return std::optional<Url>();
-    auto proxy = parse_url(text.find("://") == text.npos ? "http://" + text : text);
-    if (!proxy) return std::move(proxy.error()).context("proxy");
-    if (proxy->tls)
-        return make_error(Code::InvalidArgument,
-                          "proxy: invalid address '{}': only http:// proxies are supported", proxy->origin());
-    return std::optional<Url>(std::move(*proxy));
+            return std::optional<Proxy>();
+    DROVER_TRY(Proxy proxy, parse_proxy(text).context("proxy"));
+    return std::optional(std::move(proxy));
 }
 
 }  // namespace drover::http

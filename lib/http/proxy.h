@@ -10,7 +10,8 @@
 namespace drover::http {
 
 struct ProxyOptions {
-    // The proxy for http:// URLs, as "http://user:password@host:port" or "host:port". Empty means no proxy.
+    // The proxy for http:// URLs, as "[scheme://][user:password@]host[:port]". The scheme is http (the
+    // default), https, socks5 or socks5h. Empty means no proxy.
     std::string http;
     std::string https;  // for https:// URLs
     // A comma-separated list of hosts that bypass the proxy. An entry is one of:
@@ -26,7 +27,14 @@ struct ProxyOptions {
     static ProxyOptions from_environment();
 };
 
+struct Proxy {
+    Url url;
+    bool socks = false;
+
+    std::string name() const;  // "host:port"
+};
+
 // Returns the proxy to use for `url`, or nullopt to connect directly. Loopback addresses never use a proxy.
-Result<std::optional<Url>> proxy_for(const ProxyOptions& options, const Url& url);
+Result<std::optional<Proxy>> proxy_for(const ProxyOptions& options, const Url& url);
 
 }  // namespace drover::http

@@ -9,7 +9,7 @@ namespace {
 std::string way(const std::string& url, const std::string& no_proxy = "") {
     auto proxy = proxy_for({"http://plain:3128", "secure:3129", no_proxy}, *parse_url(url));
     if (!proxy) return "!" + proxy.error().message();
-    return *proxy ? (*proxy)->authority() : "direct";
+    return *proxy ? (*proxy)->name() : "direct";
 }
 
 TEST(Proxy, SelectsProxyByScheme) {
@@ -38,15 +38,17 @@ TEST(Proxy, HostsOfNoProxyAreReachedDirectly) {
     EXPECT_EQ(way("http://11.0.0.1", "a,*"), "direct");
 }
 
-TEST(Proxy, RejectsUnsupportedProxyUrl) {
-    auto proxy = [](const std::string& address) {
-        return proxy_for({address, "", ""}, *parse_url("http://h")).error().message();
+TEST(Proxy, EachSchemeHasADefaultPort) {
+    const auto name = [](const std::string& address) {
+        const auto proxy = proxy_for({address, "", ""}, *parse_url("http://h"));
+        return proxy ? proxy->value_or(Proxy()).name() : proxy.error().message();
     };
-    EXPECT_EQ(proxy("socks5://u:secret@p:1080"),
-              "proxy: invalid address 'socks5://...@p:1080': unsupported scheme \"socks5\": expected http or "
-              "https");
-    EXPECT_EQ(proxy("https://p:1080"),
-              "proxy: invalid address 'https://p:1080': only http:// proxies are supported");
+    EXPECT_EQ(name("p"), "p:80");
+    EXPECT_EQ(name("https://p"), "p:443");
+    EXPECT_EQ(name("SOCKS5://u:secret@p"), "p:1080");
+    EXPECT_EQ(name("socks5h://p:80/"), "p:80");
+    EXPECT_EQ(name("ftp://u:secret@p"),
+              "proxy: unsupported scheme \"ftp\": expected http, https, socks5 or socks5h");
 }
 
 }  // namespace

@@ -128,13 +128,14 @@ Error service_error(const Request& request, const Response& response) {
     std::string message = fmt::format("bad response code: {}", response.status);
     if (!parts.empty())
         message += ": " + visible(redact_secrets(join(parts, ": "), request).substr(0, kQuotedBytesMax));
+    if (!response.proxy.empty())
+        message +=
+            fmt::format(" (through the proxy {}; to bypass it, add the host to no_proxy)", response.proxy);
     return {transient ? Code::Unavailable : code_for_status(response.status), message, Retry{transient}};
 }
 
 Response read_error_response(Exchange& exchange) {
-    return {.status = exchange.status(),
-            .headers = exchange.headers(),
-            .body = exchange.read_all(mono_now() + kErrorBodyNs, kErrorBodyBytesMax).value_or("")};
+    return exchange.with_body(exchange.read_all(mono_now() + kErrorBodyNs, kErrorBodyBytesMax).value_or(""));
 }
 
 }  // namespace drover::http

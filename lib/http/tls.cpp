@@ -11,6 +11,7 @@
 
 #include "base/escape.h"
 #include "base/files.h"
+#include "http/system_cas.h"
 #include "tls/certificate.h"
 
 namespace drover::http {
@@ -52,9 +53,9 @@ Status load(SSL_CTX* context, const TlsOptions& options) {
     if (!options.ca_file.empty()) DROVER_CHECK(trust(context, options.ca_file));
     if (!options.ca_pem.empty()) DROVER_CHECK(trust_these(context, options.ca_pem));
     if (!options.ca_dir.empty()) DROVER_CHECK(trust_all(context, options.ca_dir));
-    if (options.ca_file.empty() && options.ca_dir.empty() && options.ca_pem.empty() &&
-        SSL_CTX_set_default_verify_paths(context) != 1)
-        return unusable("the system's CA certificates", "");
+    const bool own_cas = !options.ca_file.empty() || !options.ca_dir.empty() || !options.ca_pem.empty();
+    if ((!own_cas || options.with_system_cas) && !options.skip_verify)
+        for (const auto& ca : system_cas()) X509_STORE_add_cert(SSL_CTX_get_cert_store(context), ca.get());
     if (options.cert_file.empty() && options.key_file.empty()) return {};
     if (options.cert_file.empty())
         return make_error(Code::InvalidArgument, "client key {}: its certificate is missing",
@@ -114,10 +115,7 @@ struct TlsSession::Verification {
         auto* ssl =
             static_cast<SSL*>(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
         auto* session = static_cast<TlsSession*>(SSL_get_app_data(ssl));
-        const auto& identity = session->context_->options_.identity;
-        if (!good && identity && !SSL_is_server(ssl) &&
-            tls::waive_early_expiry(store, identity->expiry_clock()))
-            return 1;
+
         if (!good && session->verify_error_.empty())
             session->verify_error_ =
                 visible(tls::describe(X509_STORE_CTX_get_error(store), X509_STORE_CTX_get_current_cert(store),
@@ -140,14 +138,18 @@ Result<std::shared_ptr<TlsContext>> TlsContext::make(TlsOptions options, const S
     SSL_CTX* made = SSL_CTX_new(side);
     if (!made) return unusable("TLS", "");
     std::shared_ptr<TlsContext> context(new TlsContext(std::move(options), made));
-    SSL_CTX_set_min_proto_version(made, TLS1_2_VERSION);
-    SSL_CTX_set_mode(
-        made, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS);
-    // Never prompt on the terminal for the password of an encrypted key.
-    SSL_CTX_set_default_passwd_cb(made, [](char*, int, int, void*) { return -1; });
-    // Accept a configured intermediate CA as a trust anchor, without its root.
-    X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(made), X509_V_FLAG_PARTIAL_CHAIN);
+    set_defaults(made);
     return context;
+}
+
+void TlsContext::set_defaults(SSL_CTX* context) {
+    SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
+    SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
+                                  SSL_MODE_RELEASE_BUFFERS);
+    // Never prompt on the terminal for the password of an encrypted key.
+    SSL_CTX_set_default_passwd_cb(context, [](char*, int, int, void*) { return -1; });
+    // Accept a configured intermediate CA as a trust anchor, without its root.
+    X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
 }
 
 Status TlsContext::load(const tls::Identity::Pems& pems) {
@@ -167,24 +169,6 @@ TlsContext::~TlsContext() {
     SSL_CTX_free(context_);
 }
 
-TlsSession::TlsSession(std::shared_ptr<TlsContext> context, int fd, const std::string& host, std::string peer)
-    : context_(std::move(context)), peer_(std::move(peer)), ssl_(SSL_new(context_->context_)) {
-    DROVER_ASSERT(ssl_ != nullptr);
-    BIO* bio = make_bio(fd);
-    SSL_set_bio(ssl_, bio, bio);
-    SSL_set_connect_state(ssl_);
-    SSL_set_app_data(ssl_, this);
-    const TlsOptions& options = context_->options_;
-    if (options.identity)
-        for (const auto& name : options.names) SSL_add1_host(ssl_, name.c_str());
-    else
-        expect(options.server_name.empty() ? host : options.server_name);
-    if (options.skip_verify)
-        SSL_set_verify(ssl_, SSL_VERIFY_NONE, nullptr);
-    else
-        SSL_set_verify(ssl_, SSL_VERIFY_PEER, Verification::check);
-}
-
 TlsSession::TlsSession(std::shared_ptr<TlsContext> context, int fd, std::string peer)
     : context_(std::move(context)), peer_(std::move(peer)), ssl_(SSL_new(context_->context_)) {
     DROVER_ASSERT(ssl_ != nullptr);
@@ -193,15 +177,6 @@ TlsSession::TlsSession(std::shared_ptr<TlsContext> context, int fd, std::string 
     SSL_set_accept_state(ssl_);
     SSL_set_app_data(ssl_, this);
     SSL_set_verify(ssl_, SSL_get_verify_mode(ssl_), Verification::check);
-}
-
-void TlsSession::expect(const std::string& host) {
-    X509_VERIFY_PARAM* param = SSL_get0_param(ssl_);
-    if (X509_VERIFY_PARAM_set1_ip_asc(param, host.c_str()) == 1) return;
-    ERR_clear_error();
-    X509_VERIFY_PARAM_set_hostflags(param, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-    SSL_set1_host(ssl_, host.c_str());
-    SSL_set_tlsext_host_name(ssl_, host.c_str());
 }
 
 TlsSession::~TlsSession() {
@@ -233,17 +208,7 @@ Result<IoResult> TlsSession::outcome(int result, size_t bytes, std::string_view 
         return make_error(Code::FailedPrecondition, "tls: {}: {}", peer_, verify_error_);
     }
     const int reason = ERR_GET_REASON(ERR_peek_last_error());
-    if (reason == SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED) {
-        ERR_clear_error();
-        return make_error(Code::FailedPrecondition,
-                          "tls: {}: certificate required, but no client certificate was sent", peer_);
-    }
     if (reason == SSL_R_UNEXPECTED_EOF_WHILE_READING) return lost("unexpected EOF");
-    if (reason == SSL_R_WRONG_VERSION_NUMBER && !SSL_is_init_finished(ssl_)) {
-        ERR_clear_error();
-        return make_error(Code::FailedPrecondition,
-                          "tls: {} does not speak TLS; is it http:// instead of https://?", peer_);
-    }
     return make_error(Code::FailedPrecondition, "tls: {}: {}", peer_, take_error());
 }
 

@@ -22,11 +22,14 @@ struct TlsOptions {
     std::string ca_file;
     std::string ca_dir;
     std::string ca_pem;  // inline PEM
+    bool with_system_cas = false;  // trusts the system's roots in addition
     // Client certificate and key in PEM format. The key may be in the certificate's file.
     std::string cert_file;
     std::string key_file;
     std::string server_name;  // name to verify instead of the URL's host
     bool skip_verify = false;
+    // Accepts a body without a length that ends without close_notify, for callers that verify the content.
+    bool allow_truncation = false;
 
     // For calls between agents, `identity` supplies the certificates in place of the files above. The peer's
     // certificate is then checked for one of `names` instead of the URL's host. If `names` is empty, any
@@ -45,10 +48,12 @@ class TlsContext {
     TlsContext& operator=(const TlsContext&) = delete;
 
  private:
+    friend class TlsClient;
     friend class TlsServer;
     friend class TlsSession;
     TlsContext(TlsOptions options, ssl_ctx_st* context) : options_(std::move(options)), context_(context) {}
     static Result<std::shared_ptr<TlsContext>> make(TlsOptions options, const ssl_method_st* side);
+    static void set_defaults(ssl_ctx_st* context);
     Status load(const tls::Identity::Pems& pems);
     const TlsOptions options_;
     ssl_ctx_st* const context_;
@@ -61,27 +66,31 @@ struct IoResult {
     // At EOF, `bytes` and `wait_for` are both 0.
 };
 
-// TLS state of one connection. One thread may read while another writes.
-class TlsSession {
+// An encrypted, non-blocking byte stream. One thread may read while another writes.
+class Transport {
  public:
-    // Client side. `host` is the name to verify, and `peer` is used in errors ("web.example:443"). Does not
-    // take ownership of `fd`.
-    TlsSession(std::shared_ptr<TlsContext> context, int fd, const std::string& host, std::string peer);
-    // Server side. The context comes from a TlsServer.
+    virtual ~Transport() = default;
+    virtual Result<IoResult> read(char* to, size_t size) = 0;
+    virtual Result<IoResult> write(std::string_view bytes) = 0;
+};
+
+// The server's side of a TLS connection.
+class TlsSession final : public Transport {
+ public:
+    // The context comes from a TlsServer, and `peer` is used in errors. Does not take ownership of `fd`.
     TlsSession(std::shared_ptr<TlsContext> context, int fd, std::string peer);
-    ~TlsSession();
+    ~TlsSession() override;
     TlsSession(const TlsSession&) = delete;
     TlsSession& operator=(const TlsSession&) = delete;
 
     Result<IoResult> handshake();  // the handshake is complete when the result's `wait_for` is 0
-    Result<IoResult> read(char* to, size_t size);
-    Result<IoResult> write(std::string_view bytes);
+    Result<IoResult> read(char* to, size_t size) override;
+    Result<IoResult> write(std::string_view bytes) override;
     void finish_writing();
     Result<IoResult> peek(char& next);
     bool holds_input();  // true if decrypted data is buffered, which polling the socket would miss
 
  private:
-    void expect(const std::string& host);
     struct Verification;  // OpenSSL's verify callback
     Result<IoResult> outcome(int result, size_t bytes, std::string_view doing);
 

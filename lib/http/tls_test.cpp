@@ -6,8 +6,10 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/strings.h"
 #include "http/client.h"
 #include "http/testing/server.h"
+#include "http/wait.h"
 
 namespace drover::http {
 namespace {
@@ -84,6 +86,18 @@ TEST_F(TlsTest, DefaultsToSystemRoots) {
     ::unsetenv("SSL_CERT_FILE");
 }
 
+TEST_F(TlsTest, FindsSystemRootsUnderAnyName) {
+    write("README", "-----BEGIN CERTIFICATE-----\nnot one\n");
+    ::setenv("SSL_CERT_DIR", ("/nonexistent:" + dir_).c_str(), 1);
+    tls_ = {};
+    EXPECT_EQ(fetch(authority_.issue({"localhost"})), "hello");
+    tls_.ca_pem = Authority("Another").pem();
+    EXPECT_NE(fetch(authority_.issue({"localhost"})), "hello");
+    tls_.with_system_cas = true;
+    EXPECT_EQ(fetch(authority_.issue({"localhost"})), "hello");
+    ::unsetenv("SSL_CERT_DIR");
+}
+
 TEST_F(TlsTest, CaDirectoryNeedsNoHashedNames) {
     const Authority another("Another");
     tls_ = {.ca_dir = dir_};
@@ -152,19 +166,82 @@ TEST_F(TlsTest, DetectsTruncatedResponse) {
         },
         {.tls = authority_.issue({"localhost"})});
     EXPECT_EQ(fetch(server.url("/", "localhost")), "!read: unexpected EOF");
+    tls_.allow_truncation = true;
+    EXPECT_EQ(fetch(server.url("/", "localhost")), "half");
 }
 
-TEST_F(TlsTest, ConnectsThroughProxyTunnel) {
-    Server server(hello, {.tls = authority_.issue({"far.example"})});
-    Server proxy([&](Peer& peer) {
-        EXPECT_EQ(peer.read_request().find("CONNECT far.example:443 HTTP/1.1\r\n"), 0u);
-        peer.write("HTTP/1.1 200 Connection established\r\n\r\n");
-        peer.relay(server.port());
-    });
-    Client client({.tls = tls_, .proxy = {.https = fmt::format("127.0.0.1:{}", proxy.port())}});
-    auto response = client.call({.url = "https://far.example/"}, kMinute);
-    ASSERT_TRUE(response) << response.error().message();
-    EXPECT_EQ(response->body, "hello");
+void accept_socks(Peer& peer) {
+    peer.read();
+    peer.write("\5\2");  // requires a password
+    EXPECT_EQ(peer.read(), "\1\2me\6p:%41@");
+    peer.write({"\1\0", 2});
+    EXPECT_EQ(peer.read().substr(3), "\3\13far.example\1\273");
+    peer.write({"\5\0\0\1\0\0\0\0\0\0", 10});
+}
+
+void accept_connect(Peer& peer) {
+    const std::string request = peer.read_request();
+    EXPECT_TRUE(request.starts_with("CONNECT far.example:443 HTTP/1.1\r\n")) << request;
+    EXPECT_NE(request.find("Basic " + base64_encode("me:p:%41@")), request.npos) << request;
+    EXPECT_EQ(request.find("secret"), request.npos) << request;
+    peer.write("HTTP/1.1 200 Connection established\n\n");
+}
+
+std::string read_raw(Connection& connection) {
+    for (std::string buffer(1000, '\0');;) {
+        const auto io = connection.read(buffer.data(), buffer.size());
+        if (!io || io->wait_for == 0) return io ? buffer.substr(0, io->bytes) : io.error().message();
+        wait_for({connection.fd(), io->wait_for, kForever});
+    }
+}
+
+TEST_F(TlsTest, RequestsAndRawConnectionsPassEveryKindOfProxy) {
+    const Server server(hello, {.tls = authority_.issue({"server.global.nomad"})});
+    tls_.server_name = "server.global.nomad";
+    for (const std::string scheme : {"http", "https", "socks5", "socks5h"}) {
+        SCOPED_TRACE(scheme);
+        const Server proxy(
+            [&](Peer& peer) {
+                (scheme.starts_with("socks") ? accept_socks : accept_connect)(peer);
+                peer.relay(server.port());
+            },
+            {.tls = scheme == "https" ? std::optional(authority_.issue({"127.0.0.1"})) : std::nullopt});
+        const Client client(
+            {.tls = tls_,
+             .proxy = {.https = fmt::format("{}://me:p:%2541%40@127.0.0.1:{}", scheme, proxy.port())}});
+        for (int i = 0; i < 2; ++i) {
+            const auto response =
+                client.call({.url = "https://far.example/", .headers = {{"X-Token", "secret"}}}, kMinute);
+            EXPECT_EQ(response ? response->body : response.error().message(), "hello");
+        }
+        EXPECT_EQ(proxy.connections(), 1);
+        auto connection = client.dial("https://far.example/");
+        ASSERT_TRUE(connection) << connection.error().message();
+        ASSERT_TRUE(connection->write("GET / HTTP/1.1\r\n\r\n"));
+        EXPECT_EQ(read_raw(*connection).substr(0, 12), "HTTP/1.1 200");
+    }
+}
+
+TEST_F(TlsTest, AnHttpsProxyAndTheServerAreVerifiedSeparately) {
+    const auto error = [&](const std::string& name) {
+        const Server server(hello, {.tls = authority_.issue({name})});
+        const Server proxy(
+            [&](Peer& peer) {
+                if (peer.read_request().empty()) return;
+                peer.write("HTTP/1.1 200 OK\r\n\r\n");
+                peer.relay(server.port());
+            },
+            {.tls = authority_.issue({name})});
+        Cause cause = Cause::None;
+        const auto response = Client({.tls = tls_, .proxy = {.https = proxy.url()}})
+                                  .call({.url = "https://far.example/", .cause = &cause}, kMinute);
+        EXPECT_EQ(cause, Cause::UntrustedCertificate);
+        return response ? "" : replace_all(response.error().message(), std::to_string(proxy.port()), "N");
+    };
+    EXPECT_EQ(error("127.0.0.1"), "tls: far.example: the certificate is for 127.0.0.1");
+    tls_.skip_verify = true;
+    EXPECT_EQ(error("far.example"),
+              "proxy 127.0.0.1:N: tls: 127.0.0.1:N: the certificate is for far.example");
 }
 
 }  // namespace

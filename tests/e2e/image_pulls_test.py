@@ -36,6 +36,8 @@ LAYER_FAULTS: dict[str, tuple[list[Fault], bool]] = {
     "bad-request": ([400], True),
     "changed": ([Misbehaviour.CHANGE_BYTES], False),
     "scanner-page": ([b"<html>scanning</html>"], False),
+    "encoded": ([Misbehaviour.GZIP] * 2, False),
+    "labelled": ([Misbehaviour.GZIP_LABEL], False),
     "range-refused": ([Misbehaviour.CUT, 416], True),
     "range-unknown": ([Misbehaviour.CUT, 501], True),
     "range-earlier": ([Misbehaviour.CUT, Misbehaviour.EARLIER_RANGE], True),
@@ -88,6 +90,11 @@ class Oci(PullCase):
             if docker_survives or not isinstance(self, Docker):
                 with self.subTest(tag):
                     self.assertEqual(proxy.faults[self.survives(tag, list(faults))], [])
+
+    def test_an_encoded_manifest(self) -> None:
+        registry.push("encoded:v1", sample("v1"))
+        proxy.faults["/encoded/manifests/"] = Misbehaviour.GZIP
+        self.assertEqual(self.start("encoded:v1").output(), "v1")
 
     def test_wrong_sizes_with_right_digests(self) -> None:
         for tag, error in (("larger", 1000), ("smaller", -1000)):
@@ -318,6 +325,11 @@ class OciOnly(PullCase):
             with self.subTest(list(auths)):
                 self.set_auth({"auths": auths})
                 self.runs("keys", force_pull=True)
+        helper = registry.auth_file.with_name("docker-credential-store")
+        helper.write_text(f"#!/bin/sh\necho '{json.dumps({'Username': AUTH['username'], 'Secret': AUTH['password']})}'")
+        helper.chmod(0o755)
+        self.set_auth({"auths": {f"{proxy.host}/app": wrong}, "credsStore": "store"})
+        self.runs("keys", force_pull=True)
 
     def test_passwords_and_identity_tokens(self) -> None:
         self.addCleanup(setattr, proxy, "login", None)

@@ -42,8 +42,9 @@ class Image:
 
 # A machine cannot download anything, so this has busybox and the dependencies of drover's package.
 BASE = Image("base", """
-    busybox-static ca-certificates e2fsprogs iptables libarchive13t64 libcares2 libcjose0 libhwloc15 libisal2
-    libjemalloc2 libmnl0 libnss-resolve libsnappy1v5 libsqlite3-0 libxml2 libyaml-0-2 passwd runc skopeo tzdata
+    busybox-static ca-certificates e2fsprogs iptables libarchive13t64 libcares2 libcjose0 libcurl4t64 libhwloc15
+    libisal2 libjemalloc2 libmnl0 libnss-resolve libsnappy1v5 libsqlite3-0 libxml2 libyaml-0-2 passwd runc skopeo
+    tzdata
 """.split())
 
 # For tests with the label host-long.

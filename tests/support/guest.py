@@ -192,7 +192,11 @@ def needed_libraries(program):
     missing = re.findall(r"(\S+) => not found", listed.stdout)
     if missing:
         raise Missing(f"shared libraries of {program}: {', '.join(missing)}")
-    return re.findall(r"(?:=> )?(/\S+) \(0x", listed.stdout)
+    found = re.findall(r"(?:=> )?(/\S+) \(0x", listed.stdout)
+    if "libssl" in listed.stdout and "libcurl" not in str(program):  # drover's programs load libcurl at run time
+        curl = os.path.join(os.path.dirname(next(path for path in found if "libssl" in path)), "libcurl.so.4")
+        found += [curl, *needed_libraries(curl)]
+    return list(dict.fromkeys(found))
 
 
 EXIT_CODE = 11  # of qemu when a guest writes 5 to the port of EXIT_DEVICE

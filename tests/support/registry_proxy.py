@@ -2,6 +2,7 @@
 """A public front for an ImageRegistry, which records requests and injects faults."""
 import contextlib
 import enum
+import gzip
 import http.client
 import http.server
 import json
@@ -26,6 +27,8 @@ class Misbehaviour(enum.Enum):
     IGNORE_RANGE = enum.auto()
     EARLIER_RANGE = enum.auto()
     CHANGE_BYTES = enum.auto()
+    GZIP = enum.auto()  # encodes the body, although the request does not accept that
+    GZIP_LABEL = enum.auto()  # only claims to
     EXPIRE_TOKENS = enum.auto()
     SLOW_START = enum.auto()  # waits for SLOW_START_SECONDS before it responds
 
@@ -127,6 +130,9 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         status, headers, body = self.issue_token() if self.path.startswith("/token") else self.fetch()
         if fault is Misbehaviour.CHANGE_BYTES:
             body = body[:100] + bytes(byte ^ 1 for byte in body[100:104]) + body[104:]
+        if fault in (Misbehaviour.GZIP, Misbehaviour.GZIP_LABEL):
+            body = gzip.compress(body) if fault is Misbehaviour.GZIP else body
+            headers |= {"Content-Encoding": "gzip", "Content-Length": str(len(body))}
         if self.path == "/v2/" and "WWW-Authenticate" in headers:
             headers["WWW-Authenticate"] += ',scope="repository:placeholder:pull"'
         if isinstance(fault, bytes):
