@@ -19,6 +19,7 @@
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/tcp_listener.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/log_identity.h"
 #include "server-lite/state/removals.h"
 #include "server-lite/unused_cluster.h"
 
@@ -28,7 +29,8 @@ struct Server::Impl {
     explicit Impl(ServerOptions options) : core(std::move(options)) {}
 
     Core core;
-    raft::GrpcNetwork network{core.options.tls, core.replica.region};
+    raft::GrpcNetwork network{core.options.tls, core.replica.region,
+                              [this] { return log_id(*core.store.snapshot()); }};
     RemovalEnforcer removals{core.replica, core.membership, network};
     std::optional<PeerManager> peers;
     std::optional<BackupSchedule> backups;

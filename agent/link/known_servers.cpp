@@ -9,7 +9,8 @@
 namespace drover::agent {
 namespace {
 constexpr uint64_t kFileBytesMax = 64 << 10;
-}
+constexpr uint64_t kLineageBytesMax = 1024;
+}  // namespace
 
 Result<std::vector<std::string>> load_servers(const std::string& client_dir) {
     auto text = read_file(client_dir + "/servers", kFileBytesMax);
@@ -26,6 +27,13 @@ Status save_servers(const std::string& client_dir, const std::vector<std::string
 
 std::function<void(std::vector<std::string>)> track_servers(const std::string& client_dir,
                                                             RemoteCluster& remote) {
+    const std::string path = client_dir + "/lineage";
+    std::string lineage = read_file(path, kLineageBytesMax).value_or("");
+    std::erase_if(lineage,
+                  [](char c) { return c <= ' ' || c > '~'; });  // gRPC accepts only printable metadata
+    remote.track_lineage(std::move(lineage), [path](const std::string& latest) {
+        return write_file_durable(path, latest + "\n", 0600);
+    });
     if (auto known = load_servers(client_dir))
         remote.set_servers(std::move(*known));
     else

@@ -8,6 +8,7 @@
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "proto/cluster/cluster.pb.h"
 #include "rpc/server_channel.h"
 
 namespace drover::agent {
@@ -88,11 +89,13 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
     void attempt(const std::shared_ptr<Call>& call, const Error& last) {
         std::shared_ptr<ServerChannel> server;
         std::shared_ptr<ports::CancelToken> cancel;
+        std::string presented;
         bool stopping = false;
         {
             std::lock_guard lock(mutex);
             stopping = closed || call->cancelled;
             if (!stopping) server = pick(*call);
+            presented = lineage;
             if (server) {
                 call->tried.push_back(server->address());
                 cancel = call->attempt = std::make_shared<ports::CancelToken>();
@@ -116,7 +119,15 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
              address = server->address()](Result<std::unique_ptr<Message>> result) {
                 self->finished(call, address, std::move(result));
             },
-            cancel);
+            cancel, presented);
+    }
+
+    // Requires the mutex. If saving fails, the next heartbeat tries again.
+    void note_lineage(const Message& response) {
+        const auto* beat = dynamic_cast<const cluster::NodeHeartbeatResponse*>(&response);
+        if (beat == nullptr || !save_lineage || beat->log_lineage().empty()) return;
+        if (std::exchange(lineage, beat->log_lineage()) != beat->log_lineage() || !lineage_saved)
+            lineage_saved = save_lineage(lineage).has_value();
     }
 
     void finished(const std::shared_ptr<Call>& call, const std::string& address,
@@ -126,6 +137,7 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         {
             std::lock_guard lock(mutex);
             open.erase(call);
+            if (result) note_lineage(**result);
             stopping = closed || call->cancelled;
             // Cancelled by the server: it shuts down. One that refuses the node is of another cluster or
             // region: it has got the address of one that has moved.
@@ -181,6 +193,9 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
     std::map<std::string, std::shared_ptr<ServerChannel>> channels;
     std::set<std::shared_ptr<Call>> open;
     bool closed = false;
+    std::string lineage;
+    std::function<Status(const std::string&)> save_lineage;
+    bool lineage_saved = true;
 };
 
 Result<std::unique_ptr<RemoteCluster>> RemoteCluster::create(std::vector<std::string> servers,
@@ -218,6 +233,12 @@ void RemoteCluster::call(const google::protobuf::MethodDescriptor& method,
 void RemoteCluster::set_servers(std::vector<std::string> servers) {
     const std::lock_guard lock(impl_->mutex);
     impl_->replace(impl_->told, std::move(servers));
+}
+
+void RemoteCluster::track_lineage(std::string lineage, std::function<Status(const std::string&)> save) {
+    const std::lock_guard lock(impl_->mutex);
+    impl_->lineage = std::move(lineage);
+    impl_->save_lineage = std::move(save);
 }
 
 void RemoteCluster::set_discovered(std::vector<std::string> servers) {

@@ -38,6 +38,9 @@ class RemoteCluster : public ports::ClusterPort {
     void set_discovered(std::vector<std::string> servers);
     // Replaces the configured addresses, and switches to the first new one.
     void set_configured(std::vector<std::string> servers);
+    // Presents `lineage` with every call, so that servers from before a restore refuse it. Heartbeats replace
+    // it, and call `save`.
+    void track_lineage(std::string lineage, std::function<Status(const std::string&)> save);
     std::vector<std::string> servers() const;  // all that may be asked
 
  private:

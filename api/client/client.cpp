@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/client/client.h"
 
+#include <array>
+
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/client.h"
 #include "http/connection.h"
+#include "model/feature_level.h"
 #include "model/json/json.h"
 
 namespace drover::api {
@@ -248,8 +251,27 @@ Status Client::get_message(std::string_view path, google::protobuf::Message& out
     return model::json::decode(reply.body, out).context("failed to decode the server's response");
 }
 
+// Older agents do not tell their level to every caller, but OPTIONS reveals whether they have a route.
+Status Client::check_agent_knows(const google::protobuf::Message& request) {
+    constexpr std::array kRouteSinceLevel = {"/v1/jobs", "/v1/usage", "/v1/runs", "/v1/node/-/drain-plan"};
+    static_assert(kRouteSinceLevel.size() == model::kFeatureLevel);
+    const auto required = model::required_level(request);
+    if (required.server == model::kBaseFeatureLevel) return {};
+    const auto status = [&](uint32_t level) {
+        const auto reply = raw({"OPTIONS", kRouteSinceLevel.at(level - 1), {}, ""});
+        return reply ? reply->status : 0;  // the request itself will report the error
+    };
+    // A reverse proxy may refuse all such requests.
+    if (status(required.server) != 404 || status(model::kBaseFeatureLevel) != 200) return {};
+    return make_error(Code::FailedPrecondition,
+                      "{} needs feature level {}, and the older agent at {} would drop it: upgrade that "
+                      "agent, or use a server's address",
+                      required.feature, required.server, address());
+}
+
 Status Client::put_message(std::string_view path, const google::protobuf::Message& in,
                            google::protobuf::Message& out, const QueryParams& query) {
+    DROVER_CHECK(check_agent_knows(in));
     model::json::EncodeOptions encode;
     encode.view = model::json::View::Api;
     DROVER_TRY(auto reply, put(path, model::json::encode(in, encode), query));

@@ -92,6 +92,9 @@ class Client {
     // For what is no exchange of request and answer: a connection to the address, and the target of a request
     // there with region and namespace in it.
     Result<drover::http::Connection> dial();
+    // Fails if the agent is too old to know a field of `request`, which it would drop. put_message() calls
+    // this.
+    Status check_agent_knows(const google::protobuf::Message& request);
     std::string target(std::string_view path, const QueryParams& query) const;
 
     // Any method, any status: what `operator api` and the proxy need. The body is streamed to `on_data` when

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/server/context.h"
 
+#include <re2/re2.h>
+
+#include <set>
+
 #include "api/server/failures.h"
 #include "api/server/limits.h"
 #include "api/server/page_token.h"
@@ -13,6 +17,21 @@ namespace {
 bool bad(const ExchangePtr& exchange, std::string_view text) {
     exchange->fail(400, text);
     return false;
+}
+
+// Nomad's client has Go's default user agent, and always sends these two keys in a row. Go sorts the keys of
+// a map, so a program that edits generic JSON does not match.
+void note_nomad_client(const Request& request, cluster::WriteOptions& write) {
+    constexpr size_t kClearedKeysMax = 1000;
+    if (!request.header("user-agent").starts_with("Go-http-client/")) return;
+    static const RE2 kIndexes(R"("CreateIndex":\w+,"ModifyIndex":)");
+    static const RE2 kCleared(R"re("(\w{1,64})":(?:null|false))re");
+    if (!RE2::PartialMatch(request.body, kIndexes)) return;
+    std::set<std::string> cleared;
+    re2::StringPiece rest(request.body);
+    for (std::string key; cleared.size() < kClearedKeysMax && RE2::FindAndConsume(&rest, kCleared, &key);)
+        cleared.insert(key);
+    write.mutable_nomad_client()->mutable_cleared_keys()->Assign(cleared.begin(), cleared.end());
 }
 
 }  // namespace
@@ -67,6 +86,7 @@ void read_write(const ExchangePtr& exchange, cluster::WriteOptions& write) {
     if (auto ns = exchange->request.param_or("namespace", ""); !ns.empty())
         write.set_namespace_(std::move(ns));
     write.set_auth_token(token_of(exchange->request));
+    note_nomad_client(exchange->request, write);
 }
 
 Headers meta_headers(const cluster::QueryMeta& meta) {

@@ -6,6 +6,7 @@
 #include "base/strings.h"
 #include "cli/cluster/setup_machine.h"
 #include "cli/cluster/setup_remote.h"
+#include "server-lite/state/log_identity.h"
 #include "tls/join_token.h"
 
 namespace drover::cli {
@@ -36,6 +37,16 @@ bool has_registered_with(const agentconfig::AgentConfig& config, const std::stri
            trim(state->read("cluster-id", daemon::kCredentialBytesMax).value_or("")) == cluster_id;
 }
 
+Status check_same_log(MachineSetup& machine, const std::string& log_id) {
+    const std::string own = machine.data().read(server::kLogIdFile, daemon::kCredentialBytesMax).value_or("");
+    if (!machine.config().server().enabled() || trim(own).empty() || log_id.empty() || trim(own) == log_id)
+        return {};
+    return make_error(Code::FailedPrecondition,
+                      "this server has another Raft log than that cluster, probably from before a restore. "
+                      "Stop its agent, move {}/server aside, and repeat this command",
+                      machine.config().data_dir());
+}
+
 // Renews the certificate, the trust bundle and the list of servers, which the agent reads when it is
 // reloaded. Uses the token only if the machine is not enrolled.
 Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::string& token,
@@ -56,6 +67,7 @@ Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::st
                           "this machine belongs to another cluster. If the servers were rebuilt, restore "
                           "their backup first. To move the machine, stop the agent and remove {} and {}",
                           machine.cluster_file(), config.data_dir());
+    DROVER_CHECK(check_same_log(machine, server.ca.log_id()));
     if (knows_ca) server.endpoint.options.tls.ca_pem = trusted;  // listing a CA does not prove having its key
     DROVER_CHECK(machine.create_identity());
     DROVER_CHECK(machine.transfer_ownership());

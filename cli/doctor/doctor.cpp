@@ -13,7 +13,9 @@
 #include "daemon/agent_config.h"
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_protection.h"
+#include "http/client.h"
 #include "jobspec/agent_config.h"
+#include "server-lite/keyring/keyring_config.h"
 
 namespace drover::cli::doctor {
 namespace {
@@ -84,6 +86,40 @@ void check_disk(const Host& host, const std::string& path, Report& report) {
             : "Free space or inodes there, for example with `drover image remove`.");
 }
 
+void check_proxies(Report& report) {
+    const auto options = http::ProxyOptions::from_environment();
+    for (const std::string scheme : {"http", "https"}) {
+        const auto proxy = http::proxy_for(options, *http::parse_url(scheme + "://host.invalid"));
+        if (proxy && !*proxy) continue;
+        const std::string name = proxy.value_or(std::nullopt).value_or(http::Proxy()).name();
+        const auto connected = proxy ? http::Client().dial("http://" + name) : proxy.error();
+        if (connected)
+            report.ok("proxy", fmt::format("{}_proxy: {} accepts connections", scheme, name));
+        else
+            report.problem(
+                Severity::Warning, "proxy", fmt::format("{}_proxy: {}", scheme, connected.error().message()),
+                "If the agent has this variable too, correct it: image pulls, artifacts and Vault use it.");
+    }
+}
+
+// A server exits at its start if it cannot use its transit key.
+void check_transit_keys(const Host& host, Report& report) {
+    for (const auto& key :
+         server::read_keyring_blocks(host.config).value_or(std::vector<server::TransitKey>())) {
+        if (!key.active) continue;
+        const auto encrypted = server::transit_encrypt(key.vault, key.path, "drover doctor");
+        const auto decrypted =
+            encrypted ? server::transit_decrypt(key.vault, key.path, *encrypted) : encrypted;
+        if (decrypted)
+            report.ok("keystore", "Vault encrypts and decrypts with " + key.path);
+        else
+            report.problem(
+                key.vault.token.empty() ? Severity::Warning : Severity::Error, "keystore",
+                decrypted.error().message(),
+                "With this environment the server cannot start. Check VAULT_TOKEN and the proxy variables.");
+    }
+}
+
 void check_host(std::vector<std::string> paths, Report& report) {
     if (paths.empty() && path_exists(kDefaultConfigDir)) paths.emplace_back(kDefaultConfigDir);
     Host host;
@@ -101,6 +137,10 @@ void check_host(std::vector<std::string> paths, Report& report) {
         check_servers(host, agent, tls, report);
         check_clock_and_enrollment(host, agent, report);
     }
+    check_proxies(report);
+    if (host.configured && host.config.server().enabled()) check_transit_keys(host, report);
+    if (const auto level = host.config.server().hold_feature_level(); level > 0)
+        report.note("config", fmt::format("hold_feature_level keeps new features above level {} off", level));
     if (host.config.client().enabled()) check_client(host, report);
 }
 

@@ -230,6 +230,8 @@ int job_plan(Invocation& in) {
     request.set_policy_override(in.on("policy-override"));
     model::json::EncodeOptions encode;
     encode.view = model::json::View::Api;
+    if (const auto known = client->check_agent_knows(request); !known)
+        return fail(in, "Error during plan: {}", known.error().message()), kExitPlanError;
     auto reply = client->put(job_path(job.id().empty() ? "-" : job.id(), "/plan"),
                              model::json::encode(request, encode));
     if (!reply) return fail(in, "Error during plan: {}", reply.error().message()), kExitPlanError;

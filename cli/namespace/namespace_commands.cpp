@@ -134,6 +134,8 @@ int namespace_apply(Invocation& in) {
         refusals = std::move(*found);
     }
     if (in.on("dry-run")) return show_dry_run(in, one.name(), refusals);
+    if (const auto known = client->check_agent_knows(one); !known)
+        return fail(in, "Error applying namespace: {}", known.error().message());
     if (auto reply = client->put("/v1/namespace", model::json::encode(one)); !reply)
         return fail(in, "Error applying namespace: {}", reply.error().message());
     in.io.line(fmt::format("Successfully applied namespace {}!", quoted(one.name())));

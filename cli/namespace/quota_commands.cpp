@@ -97,6 +97,8 @@ int quota_apply(Invocation& in) {
         return fail(in, "Error parsing quota specification: {}", read.error().message());
     auto client = make_client(in);
     if (!client) return kExitError;
+    if (const auto known = client->check_agent_knows(quota); !known)
+        return fail(in, "Error applying quota specification: {}", known.error().message());
     if (auto reply = client->put("/v1/quota", model::json::encode(quota)); !reply)
         return fail(in, "Error applying quota specification: {}", reply.error().message());
     in.io.line(fmt::format("Successfully applied quota specification {}!", quoted(quota.name())));

@@ -332,6 +332,8 @@ int operator_scheduler_set(Invocation& in) {
     }
     api::QueryParams query;
     if (in.given("check-index")) query.emplace_back("cas", in.text("check-index"));
+    if (const auto known = client->check_agent_knows(config); !known)
+        return fail(in, "Error setting scheduler configuration: {}", known.error().message());
     auto reply = client->put("/v1/operator/scheduler/configuration", model::json::encode(config), query);
     auto value = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
     if (!value) return fail(in, "Error setting scheduler configuration: {}", value.error().message());

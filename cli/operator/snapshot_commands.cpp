@@ -89,7 +89,8 @@ Result<api::HttpReply> upload_snapshot(const Invocation& in, api::Client& client
     if (!protection.empty()) {
         DROVER_TRY(const auto wrapped, read_wrapped_key(fd, in.args[0]));
         if (wrapped.empty()) {
-            in.io.warn_line("The snapshot has no root keys; using those of the servers.");
+            if (path == kSnapshot || in.on("dry-run"))
+                in.io.warn_line("The snapshot has no root keys; using those of the servers.");
         } else {
             DROVER_TRY(const auto data_key, server::unwrap_data_key(wrapped, protection));
             headers["x-drover-data-key"] = base64_encode(data_key.bytes());
@@ -137,11 +138,27 @@ int snapshot_save(Invocation& in) {
     return kExitOk;
 }
 
-int snapshot_preview(Invocation& in, api::Client& client, int fd) {
-    const auto reply = upload_snapshot(in, client, fd, "/v1/operator/snapshot/preview");
+Result<cluster::RestorePreview> preview_restore(const Invocation& in, api::Client& client, int fd) {
+    DROVER_TRY(const auto reply, upload_snapshot(in, client, fd, "/v1/operator/snapshot/preview"));
     cluster::RestorePreview preview;
-    if (const auto read = reply ? model::json::decode(reply->body, preview) : Status(reply.error()); !read)
-        return fail(in, "Failed to preview the restore: {}", read.error().message());
+    DROVER_CHECK(model::json::decode(reply.body, preview));
+    return preview;
+}
+
+void warn_of_restored_access(const Invocation& in, const cluster::RestorePreview& preview) {
+    std::vector<Row> rows = {{"Kind", "Name", "Detail"}};
+    for (const auto& one : preview.effects())
+        if (one.kind() == "token" || one.kind() == "isolation")
+            rows.push_back({one.kind(), one.name(), one.detail()});
+    if (rows.size() > 1)
+        in.io.warn_line("\nThe restore changed who may do what:\n" + table(rows, Empty::Keep) +
+                        "\nReview these with `drover acl token info ID` and `drover namespace status NAME`.");
+}
+
+int snapshot_preview(Invocation& in, api::Client& client, int fd) {
+    const auto read = preview_restore(in, client, fd);
+    if (!read) return fail(in, "Failed to preview the restore: {}", read.error().message());
+    const auto& preview = *read;
     std::vector<Row> rows = {{"Action", "Kind", "Namespace", "Name", "Detail"}};
     for (const auto& one : preview.effects())
         rows.push_back({one.action(), one.kind(), one.namespace_(), one.name(), one.detail()});
@@ -174,9 +191,12 @@ int snapshot_restore(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (in.on("dry-run")) return snapshot_preview(in, *client, file.get());
+    const auto preview = preview_restore(in, *client, file.get());  // older servers have none
+    ::lseek(file.get(), 0, SEEK_SET);
     if (const auto restored = upload_snapshot(in, *client, file.get(), kSnapshot); !restored)
         return fail(in, "Failed to restore snapshot: {}", restored.error().message());
     in.io.line("Snapshot Restored");
+    if (preview) warn_of_restored_access(in, *preview);
     advise_after_restore(in, *client);
     return kExitOk;
 }

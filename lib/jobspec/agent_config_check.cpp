@@ -199,6 +199,9 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
     findings += telemetry_findings(c);
     if (c.server().enabled() && c.server().bootstrap_expect() < 0 && !dev)
         findings += "server: bootstrap_expect must not be negative\n";
+    if (c.server().has_hold_feature_level() && c.server().hold_feature_level() < 1)
+        findings += fmt::format("server: hold_feature_level is {}, expected 1 or more\n",
+                                c.server().hold_feature_level());
     const auto& log = c.server().log();
     if (const auto& engine = log.engine(); !engine.empty() && engine != "raft" && engine != "etcd")
         findings += fmt::format("server: log: engine is \"{}\", expected \"raft\" or \"etcd\"\n", engine);

@@ -31,6 +31,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     json/reader.cpp
     json/text.cpp
     next_launch.cpp
+    own_fields.cpp
     plugin_permissions.cpp
     readable.cpp
     resources.cpp
@@ -66,6 +67,7 @@ drover_test(NAME model PCH FULL LABEL golden DEPS model
     filter_test.cpp
     implied_test.cpp
     model_test.cpp
+    own_fields_test.cpp
     readable_test.cpp
     run_schedule_test.cpp
     validate_microvm_test.cpp

@@ -107,7 +107,8 @@ std::shared_ptr<ServerChannel::Stub> ServerChannel::stub() {
 
 void ServerChannel::call(const google::protobuf::MethodDescriptor& method,
                          const std::shared_ptr<const google::protobuf::Message>& request, int hops,
-                         ClusterPort::Done done, const std::shared_ptr<CancelToken>& cancel) {
+                         ClusterPort::Done done, const std::shared_ptr<CancelToken>& cancel,
+                         const std::string& lineage) {
     const auto bytes = model::readable_bytes(*request);
     if (!bytes) return done(bytes.error());
     auto call = std::make_shared<Call>();
@@ -117,6 +118,7 @@ void ServerChannel::call(const google::protobuf::MethodDescriptor& method,
     call->context.set_deadline(std::chrono::system_clock::now() +
                                std::chrono::nanoseconds(deadline_of(method, *request)));
     if (hops > 0) call->context.AddMetadata(kHopsKey, std::to_string(hops));
+    if (!lineage.empty()) call->context.AddMetadata(kLineageKey, lineage);
     if (cancel)
         cancel->on_cancel([weak = std::weak_ptr(call)] {
             if (const auto open = weak.lock()) open->context.TryCancel();

@@ -18,6 +18,8 @@ inline constexpr std::string_view kNoLeader = "No cluster leader";
 
 // gRPC metadata key: how many servers have forwarded the call.
 inline constexpr const char* kHopsKey = "drover-hops";
+// gRPC metadata key: the `log_lineage` of the last heartbeat response that the client received.
+inline constexpr const char* kLineageKey = "drover-lineage";
 
 class ServerChannel {
  public:
@@ -30,7 +32,8 @@ class ServerChannel {
     // DeadlineExceeded if it does not respond. In both cases the request may still have been applied.
     void call(const google::protobuf::MethodDescriptor& method,
               const std::shared_ptr<const google::protobuf::Message>& request, int hops,
-              ClusterPort::Done done, const std::shared_ptr<CancelToken>& cancel);
+              ClusterPort::Done done, const std::shared_ptr<CancelToken>& cancel,
+              const std::string& lineage = "");
 
  private:
     struct Stub;

@@ -6,6 +6,7 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_restore.h"
+#include "server-lite/state/namespaces.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/state/runs.h"
 
@@ -19,7 +20,8 @@ class RestoreComparison {
     RestoreComparison(const State& current, const State& saved, const State& after)
         : current_(current), saved_(saved), after_(after) {}
 
-    cluster::RestorePreview run(const std::vector<std::string>& missing_keys) {
+    cluster::RestorePreview run(int64_t now, const std::vector<std::string>& missing_keys) {
+        compare_access(now);
         current_.jobs.each([&](std::string_view key, const JobPtr& job) {
             if (after_.jobs.get(key)) return;
             add(is_active(job) ? "stop" : "remove", *job, "not in the snapshot");
@@ -44,6 +46,24 @@ class RestoreComparison {
  private:
     static bool is_active(const JobPtr& job) {
         return job && !job->stop() && job->status() != model::kJobStatusDead;
+    }
+
+    void compare_access(int64_t now) {
+        after_.namespaces.each([&](std::string_view name, const RowPtr<Namespaces>& ns) {
+            const auto from = isolation_of(current_, name), to = isolation_of(after_, name);
+            if (current_.namespaces.get(name) && to < from)
+                add("lower", "isolation", "", ns->name(),
+                    fmt::format("from {} to {}", isolation_name(from), isolation_name(to)));
+        });
+        after_.access_tokens.each([&](std::string_view key, const RowPtr<AccessTokens>& token) {
+            if (token->expiration_time() != 0 && token->expiration_time() <= now) return;
+            const auto known = current_.access_tokens.get(key);
+            if (known && known->hash() == token->hash() && known->modify_index() == token->modify_index())
+                return;
+            add(known ? "change" : "return", "token", "", token->accessor_id(),
+                fmt::format("{} token {:?} {}", token->type(), token->name(),
+                            known ? "has its earlier policies and roles" : "is valid again"));
+        });
     }
 
     void compare_job(const JobPtr& now, const JobPtr& job) {
@@ -183,7 +203,7 @@ cluster::RestorePreview preview_effects(const State& current, const State& saved
     after.features = current.features;
     after.index = after.restored = std::max(current.index, saved.index) + 1;
     reconcile_restored(after, current, saved.index, now);
-    return RestoreComparison(current, saved, after).run(missing_keys);
+    return RestoreComparison(current, saved, after).run(now, missing_keys);
 }
 
 }  // namespace drover::server

@@ -80,6 +80,9 @@ void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, con
         return;
     const auto job = w_.state().job(seen.namespace_(), seen.job_id());
     if (!job) return note_periodic_run(node, seen);
+    // Its volumes have the latest data, even if the allocation itself is not adopted.
+    if (stores_results(w_.state()) && in_pool(*job, node) && seen.create_index() < w_.state().restored)
+        claim_volumes(w_, seen);
     if (job->stop() || !in_pool(*job, node) || seen.deployment_status().canary()) return;
     if (const auto version = adoptable_version(held))
         adopt(node, seen, version);
@@ -106,6 +109,10 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
     if (source_ == Source::Servers || model::client_terminal(seen) ||
         model::awaits_missing_node(*record->alloc))
         change_alloc(w_, record, [&](model::Allocation& alloc) {
+            // As when a node reconnects, the evaluation for `lost_after` no longer applies.
+            if (stores_results(w_.state()) && alloc.client_status() == model::kAllocClientUnknown &&
+                seen.client_status() != model::kAllocClientUnknown)
+                alloc.clear_followup_eval_id();
             alloc.set_client_status(seen.client_status());
             alloc.set_client_description(seen.client_description());
             alloc.set_end_cause(seen.end_cause());

@@ -25,6 +25,8 @@ Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 Status volume_change(StateWriter& w, const cmd::VolumeChange& change);
 // claims a new allocation's sticky volumes
 void claim_volumes(StateWriter& w, const model::Allocation& alloc);
+// Gives restored jobs the volumes that they used last, even if those allocations have been collected.
+void carry_over_claims(StateWriter& w, const State& previous);
 // Notifies the node of the deleted volumes that a finished allocation was still using.
 void release_volumes(StateWriter& w, const AllocRecord& finished);
 // Removes the volumes of a node that is about to be removed, if it sets gc_volumes_on_node_gc.

@@ -104,6 +104,7 @@ void carry_over_nodes(StateWriter& w, AllocMerger& merger, const State& previous
         if (owes_inventory(state, node)) list_kept_allocs(state, inventory, node);
         w.put_node(std::move(node));
     });
+    carry_over_claims(w, previous);
     previous.periodic_launches.each([&](std::string_view key, const RowPtr<PeriodicLaunches>& launch) {
         if (const auto saved = state.periodic_launches.get(key); saved && saved->at() < launch->at())
             w.put<PeriodicLaunches>(launch);

@@ -5,6 +5,7 @@
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
@@ -106,6 +107,28 @@ void record_volume_result(StateWriter& w, const model::HostVolume& done) {
     put_volume(w, std::move(volume));
 }
 
+// A replica has one claim for each volume name: the one that was used last. Removes its older claims on other
+// volumes, or returns false if it has a newer claim.
+bool supersede_claims(StateWriter& w, const model::HostVolume& volume, const std::string& job_id,
+                      const std::string& alloc_name, uint64_t used_at) {
+    const auto is_own = [&](const auto& claim) {
+        return claim.job_id() == job_id && claim.alloc_name() == alloc_name;
+    };
+    const auto namesakes =
+        w.state().volumes.in(Volumes::ByName, pair_key(volume.namespace_(), volume.name()));
+    for (const auto& other : namesakes)
+        for (const auto& claim : other->claims())
+            if (is_own(claim) && claim.modify_index() > used_at) return false;
+    for (const auto& other : namesakes) {
+        if (other->id() == volume.id() || std::ranges::none_of(other->claims(), is_own)) continue;
+        auto freed = *other;
+        auto& claims = *freed.mutable_claims();
+        claims.erase(std::remove_if(claims.begin(), claims.end(), is_own), claims.end());
+        put_volume(w, std::move(freed));
+    }
+    return true;
+}
+
 }  // namespace
 
 Status volume_change(StateWriter& w, const cmd::VolumeChange& change) {
@@ -119,6 +142,11 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
     for (const auto& [block, given] : in_key_order(alloc.volumes())) {
         const auto found = given.sticky() ? w.state().volumes.get(given.id()) : nullptr;
         if (!found) continue;
+        const bool unique = stores_results(w.state());
+        const uint64_t used_at = unique ? alloc.create_index() : w.index();
+        if (unique && (found->node_id() != alloc.node_id() || found->namespace_() != alloc.namespace_() ||
+                       !supersede_claims(w, *found, alloc.job_id(), alloc.name(), used_at)))
+            continue;
         auto volume = *found;
         auto& claims = *volume.mutable_claims();
         const auto held = std::find_if(claims.begin(), claims.end(), [&](const auto& one) {
@@ -127,7 +155,7 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
         if (held != claims.end()) {
             if (at_base_level(w)) continue;
             held->set_alloc_id(alloc.id());
-            held->set_modify_index(w.index());
+            held->set_modify_index(used_at);
             put_volume(w, std::move(volume));
             continue;
         }
@@ -143,8 +171,8 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
         claim.set_alloc_name(alloc.name());
         claim.set_volume_id(volume.id());
         claim.set_volume_name(volume.name());
-        claim.set_create_index(w.index());
-        claim.set_modify_index(w.index());
+        claim.set_create_index(used_at);
+        claim.set_modify_index(used_at);
         put_volume(w, std::move(volume));
     }
 }
@@ -190,6 +218,25 @@ void merge_volumes(StateWriter& w, const model::NodeInventory& inventory, uint64
         volume.set_name(fmt::format("{}-{}", volume.name(), short_id(volume.id())));
         (void)upsert_volume(w, std::move(volume));  // above the node's limit, the data stays unlisted
     }
+}
+
+void carry_over_claims(StateWriter& w, const State& previous) {
+    if (!stores_results(w.state())) return;
+    previous.volumes.each([&](std::string_view id, const RowPtr<Volumes>& later) {
+        for (const auto& claim : later->claims()) {
+            const auto found = w.state().volumes.get(id);
+            if (!found || !w.state().job(claim.namespace_(), claim.job_id()) ||
+                !supersede_claims(w, *found, claim.job_id(), claim.alloc_name(), claim.modify_index()))
+                continue;
+            auto volume = *found;
+            auto& claims = *volume.mutable_claims();
+            const auto held = std::find_if(claims.begin(), claims.end(), [&](const auto& one) {
+                return one.job_id() == claim.job_id() && one.alloc_name() == claim.alloc_name();
+            });
+            (held == claims.end() ? *claims.Add() : *held) = claim;
+            put_volume(w, std::move(volume));
+        }
+    });
 }
 
 void collect_node_volumes(StateWriter& w, const std::string& node_id) {

@@ -94,7 +94,7 @@ bool record_holds(const model::Run& record, const model::Job& job, const RunResu
         unrecorded += results.size(job, group);
         const auto cancelled = cancelled_indexes(controls, group.name());
         for (int64_t index = 0; index < results.size(job, group); ++index) {
-            if (cancelled.contains(index)) continue;
+            if (job.stop() || cancelled.contains(index)) continue;
             const auto& outcome = results.at(group.name(), index).outcome();
             if (outcome.empty() || (record.counts().contains(std::string(model::kRunCancelled)) &&
                                     record.status() != model::kRunFailed && is_requeued(outcome, group)))

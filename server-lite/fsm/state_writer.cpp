@@ -6,6 +6,7 @@
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/log_identity.h"
 #include "server-lite/state/request_mix.h"
 #include "server-lite/state/runs.h"
 #include "server-lite/state/service_replicas.h"
@@ -480,7 +481,9 @@ Status StateWriter::set_feature_level(const cmd::FeatureLevel& features) {
     DROVER_CHECK(state::check_supported(features.level()));
     if (features.level() < state::feature_level(s_))
         return make_error(Code::Aborted, "the feature level was raised in the meantime: try again");
-    s_.features = std::make_shared<const cmd::FeatureLevel>(features);
+    auto next = std::make_shared<cmd::FeatureLevel>(features);
+    if (!log_id(s_).empty()) next->set_log_id(log_id(s_));
+    s_.features = std::move(next);
     return {};
 }
 

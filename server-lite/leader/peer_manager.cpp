@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <future>
 
+#include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
@@ -12,6 +13,7 @@
 #include "server-lite/membership/autopilot.h"
 #include "server-lite/membership/known_servers.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/log_identity.h"
 #include "server-lite/state/removals.h"
 
 namespace drover::server {
@@ -78,12 +80,23 @@ PeerManager::Servers PeerManager::servers_in(const model::ServerMembers& members
                           member.name(),
                           tag("nonvoter").empty() ? tag("expect") : "0",
                           member.status() == "failed",
-                          announced_level(member)};
+                          announced_level(member),
+                          tag("log")};
     }
     return out;
 }
 
+void PeerManager::save_log_id() {
+    const auto id = log_id(*replica_.store.snapshot());
+    if (id == saved_log_id_ || replica_.options.data_dir.empty() || replica_.config.log().engine() == "etcd")
+        return;
+    // After a failure, the next call tries again.
+    if (write_file_durable(join_path(replica_.options.data_dir, kLogIdFile), id + "\n", 0600))
+        saved_log_id_ = id;
+}
+
 void PeerManager::reconcile() {
+    save_log_id();
     const auto known = servers_in(membership_.servers());
     for (const auto& [id, server] : known) seen_.insert(id);
     if (is_leader())
@@ -212,7 +225,11 @@ std::set<std::string> PeerManager::addable_servers(const Servers& known,
             continue;
         }
         const auto theirs = call_peer<cluster::PeersResponse>(server, "Cluster.Peers");
+        const auto own_log = log_id(*replica_.store.snapshot());
+        const bool same_log = !own_log.empty() && server.log_id == own_log;
         const auto is_theirs = [&](const raft::Peer& peer) {
+            // New servers often have the addresses of the lost ones.
+            if (!same_log && !theirs->ids().empty()) return std::ranges::count(theirs->ids(), peer.id) > 0;
             return std::count(theirs->addresses().begin(), theirs->addresses().end(), peer.address) > 0;
         };
         if (theirs && (theirs->addresses().empty() || std::any_of(peers.begin(), peers.end(), is_theirs))) {
@@ -220,11 +237,10 @@ std::set<std::string> PeerManager::addable_servers(const Servers& known,
             continue;
         }
         others = true;
-        log_waiting(
-            theirs ? fmt::format(
-                         "{} has another cluster's state and cannot be added: it needs an empty data_dir",
-                         server.name)
-                   : fmt::format("{}: {}", server.name, theirs.error().message()));
+        log_waiting(theirs ? fmt::format("{} has another cluster's state and cannot be added: stop it, and "
+                                         "move its <data_dir>/server aside",
+                                         server.name)
+                           : fmt::format("{}: {}", server.name, theirs.error().message()));
     }
     // If this cluster has only one server and the region may contain a second cluster, add no servers. The
     // candidates could be intended for that second cluster.

@@ -36,6 +36,7 @@ class PeerManager {
         std::string name, expect;
         bool failed = false;
         uint32_t feature_level = 0;
+        std::string log_id;
     };
     using Servers = std::map<std::string, Server>;  // by ID
 
@@ -44,6 +45,7 @@ class PeerManager {
     bool is_leader() const { return current_health_() != nullptr; }
     void reconcile();
     void reconcile_later();
+    void save_log_id();
     void try_bootstrap(Servers known);
     void update_peers(const Servers& known);
     std::set<std::string> addable_servers(const Servers& known, const std::vector<raft::Peer>& peers);
@@ -67,6 +69,7 @@ class PeerManager {
     // Accessed only on thread_.
     std::set<std::string> seen_;    // IDs of all servers ever seen in gossip
     std::set<std::string> logged_;  // messages already logged
+    std::string saved_log_id_;
 };
 
 }  // namespace drover::server

@@ -10,6 +10,7 @@
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/membership/known_servers.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/log_identity.h"
 #include "server-lite/state/removals.h"
 
 namespace drover::server {
@@ -32,7 +33,18 @@ std::string servers_below(uint32_t level, const std::vector<cmd::KnownServer>& s
     return join(names, ", ");
 }
 
+std::string holders_below(uint32_t level, const Membership& membership) {
+    std::vector<std::string> names;
+    const auto local = membership.servers();
+    for (const auto& member : local.members())
+        if (member.status() != "left" &&
+            parse_uint(member_tag(member, "hold_feature_level")).value_or(level) < level)
+            names.push_back(member.name());
+    return join(names, ", ");
+}
+
 model::RequiredLevel level_for_command(const cmd::Command& command) {
+    if (command.has_feature_level()) return {};  // its fields belong to the level that it sets
     // A restore command carries serialized snapshot records. The first record is the header, which states the
     // snapshot's feature level.
     const auto& restore = command.restore();
@@ -78,6 +90,7 @@ void UpgradeWatcher::update() {
     auto level = model::kFeatureLevel;
     for (const auto& server : known) level = std::min(level, std::max(server.level(), in_use));
     const auto blockers = level < model::kFeatureLevel ? servers_below(model::kFeatureLevel, known) : "";
+    while (level > in_use && !holders_below(level, membership_).empty()) --level;
     if (std::exchange(logged_blockers_, blockers) != blockers && !blockers.empty())
         log::info(kUpgradeComponent, "new features are disabled until these servers are upgraded or removed",
                   {{"servers", blockers}});
@@ -88,6 +101,8 @@ void UpgradeWatcher::update() {
     cmd::Command command;
     auto& next = *command.mutable_feature_level();
     next.set_level(level);
+    if (level >= kLogIdLevel)
+        next.set_log_id(log_id(*current).empty() ? replica_.runtime.new_uuid() : log_id(*current));
     if (stores_server_list(replica_)) next.mutable_servers()->Add(known.begin(), known.end());
     if (current->features && current->features->SerializeAsString() == next.SerializeAsString())
         return poll();
@@ -100,6 +115,11 @@ void UpgradeWatcher::update() {
 
 Error UpgradeWatcher::refusal(uint32_t level, const std::string& feature) const {
     const auto blockers = servers_below(level, servers(*replica_.store.snapshot()));
+    if (const auto holders = holders_below(level, membership_); !holders.empty() && blockers.empty())
+        return make_error(
+            Code::FailedPrecondition,
+            "{} needs feature level {}: remove hold_feature_level from these servers, and restart them: {}",
+            feature, level, holders);
     if (blockers.empty())
         return make_error(Code::Unavailable, "{} needs feature level {}, which is being enabled: try again",
                           feature, level);

@@ -14,6 +14,7 @@
 #include "server-lite/membership/known_servers.h"
 #include "server-lite/replica/replica.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/log_identity.h"
 #include "server-lite/state/removals.h"
 
 namespace drover::server {
@@ -56,6 +57,9 @@ Tags own_tags(const Replica& replica) {
         tags["cluster"] = cluster;
     else if (expect == 1 && replica.log().peers().size() <= 1)
         tags["cluster"] = tags["id"];  // this server is about to bootstrap its own cluster
+    if (auto id = log_id(*replica.store.snapshot()); !id.empty()) tags["log"] = std::move(id);
+    if (config.server().hold_feature_level() > 0)
+        tags["hold_feature_level"] = std::to_string(config.server().hold_feature_level());
     return tags;
 }
 

@@ -5,6 +5,7 @@ drover_server_module(
     endpoints.cpp
     grpc_listener.cpp
     hold.cpp
+    nomad_writes.cpp
     open_connections.cpp
     ordered_list.cpp
     page.cpp

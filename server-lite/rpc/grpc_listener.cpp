@@ -96,6 +96,14 @@ class Call final : public grpc::ServerGenericBidiReactor {
                                 fmt::format("unknown method {}", context.method())));
             return;
         }
+        if (const auto found = context.client_metadata().find(ports::kLineageKey);
+            found != context.client_metadata().end())
+            if (const auto current =
+                    router.check_client_lineage({found->second.data(), found->second.size()});
+                !current) {
+                Finish(wire_status(current.error()));
+                return;
+            }
         StartRead(&request_bytes_);
     }
 

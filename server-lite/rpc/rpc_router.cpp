@@ -11,6 +11,8 @@
 #include "server-lite/auth/authoritative_region.h"
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/hold.h"
+#include "server-lite/rpc/nomad_writes.h"
+#include "server-lite/state/log_identity.h"
 #include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
@@ -234,17 +236,22 @@ bool RpcRouter::replay_response(const CallPtr& rpc) {
 }
 
 // Authorizes the call against this server's state.
-Status RpcRouter::authorize(const PendingCall& rpc) const {
+Status RpcRouter::authorize(const PendingCall& rpc, const Message& request) const {
     if (!resolver_.enabled()) return {};
     const auto authorizer = authorizers_.find(&rpc.method);
     if (authorizer == authorizers_.end() || authorizer->second.open()) return {};
     const auto state = replica_.store.snapshot();
-    DROVER_TRY(const auto caller, resolver_.resolve(*state, authorizer->second.secret(*rpc.request)));
-    return authorizer->second.authorize(*caller, *state, *rpc.request);
+    DROVER_TRY(const auto caller, resolver_.resolve(*state, authorizer->second.secret(request)));
+    return authorizer->second.authorize(*caller, *state, request);
+}
+
+Status RpcRouter::check_client_lineage(std::string_view lineage) const {
+    return check_lineage(*replica_.store.snapshot(), lineage);
 }
 
 void RpcRouter::serve(const CallPtr& rpc) {
-    if (auto allowed = contain("authorization", [&] { return authorize(*rpc); }); !allowed)
+    const auto merged = merge_nomad_write(*replica_.store.snapshot(), rpc->request);
+    if (auto allowed = contain("authorization", [&] { return authorize(*rpc, *merged.request); }); !allowed)
         return rpc->done(std::move(allowed).error());
     if (replay_response(rpc)) return;
     if (auto allowed = check_hold(*replica_.store.snapshot(), rpc->method, *rpc->request); !allowed)
@@ -253,8 +260,9 @@ void RpcRouter::serve(const CallPtr& rpc) {
     const auto attempt = rpc->new_attempt();
     const uint64_t id = rpc->blocks ? add_blocked(rpc, attempt) : 0;
     endpoints_->call(
-        rpc->method, rpc->request,
-        [this, rpc, id](Result<std::unique_ptr<Message>> result) {
+        rpc->method, merged.request,
+        [this, rpc, id, kept = merged.kept](Result<std::unique_ptr<Message>> result) {
+            if (result) warn_of_kept_fields(kept, **result);
             if (id != 0 && !remove_blocked(id) && !result && result.error().code() == Code::Cancelled)
                 return interrupted(rpc);
             on_local_result(rpc, std::move(result));
@@ -326,7 +334,8 @@ void RpcRouter::on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Messa
         return route(rpc);
     }
     if (result && rpc->blocks)  // the token's capabilities may have changed while the query blocked
-        if (auto allowed = authorize(*rpc); !allowed) return rpc->done(std::move(allowed).error());
+        if (auto allowed = authorize(*rpc, *rpc->request); !allowed)
+            return rpc->done(std::move(allowed).error());
     if (result || rpc->is_cancelled()) return rpc->done(std::move(result));
     if (replay_response(rpc)) return;  // a concurrent duplicate of this write was applied first
     const auto code = result.error().code();

@@ -47,6 +47,7 @@ class RpcRouter final : public ports::ClusterPort {
     // `hops` is the number of times that the request has been forwarded.
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel);
+    Status check_client_lineage(std::string_view lineage) const;  // see state/log_identity.h
     // Fails pending and later calls with Cancelled. Blocks until all forwarded calls have ended.
     void stop();
 
@@ -61,7 +62,7 @@ class RpcRouter final : public ports::ClusterPort {
     };
 
     void route(const CallPtr& rpc);
-    Status authorize(const PendingCall& rpc) const;
+    Status authorize(const PendingCall& rpc, const Message& request) const;
     void serve(const CallPtr& rpc);
     bool replay_response(const CallPtr& rpc);
     void on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result);

@@ -76,10 +76,15 @@ void VolumeMatch::set_name(const std::string& alloc_name) {
         request.source = model::volume_source(*request.spec, alloc_name);
         request.claimed = nullptr;
         if (!request.spec->sticky()) continue;
+        uint64_t last_use = 0;  // a restore by an older version may have left several claims
         for (const auto& volume :
              state_->volumes.in(Volumes::ByName, pair_key(job_->namespace_(), request.source)))
             for (const auto& claim : volume->claims())
-                if (is_of_group(claim) && claim.alloc_name() == alloc_name) request.claimed = volume;
+                if (is_of_group(claim) && claim.alloc_name() == alloc_name &&
+                    claim.modify_index() >= last_use) {
+                    request.claimed = volume;
+                    last_use = claim.modify_index();
+                }
         request.claimed_node.clear();
         if (request.claimed)
             request.claimed_node = request.claimed->node_id();

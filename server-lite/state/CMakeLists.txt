@@ -13,6 +13,7 @@ drover_server_module(
     job_diagnosis.cpp
     job_health.cpp
     job_waits.cpp
+    log_identity.cpp
     namespaces.cpp
     node_pools.cpp
     removals.cpp

@@ -8,7 +8,7 @@ drover_python_test(NAME cluster_isolated_server LABEL e2e SCRIPT isolated_server
 drover_python_test(NAME cluster_keepalive LABEL e2e SCRIPT keepalive_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_scheduler_workers LABEL e2e SCRIPT scheduler_workers_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_repair SLOW LABEL e2e SCRIPT repair_test.py TIMEOUT 900
-  ARGS Repair DamagedStorage SingleServer AllServersLost)
+  ARGS Repair DamagedStorage SingleServer AllServersLost FormerServers)
 drover_python_test(NAME cluster_repair_long LABEL long SCRIPT repair_test.py ARGS RareOutages TIMEOUT 900)
 drover_python_test(NAME cluster_restore SLOW LABEL e2e SCRIPT restore_test.py ARGS WithRaft TIMEOUT 600)
 drover_python_test(NAME cluster_restore_long LABEL long SCRIPT restore_test.py ARGS RareRestores TIMEOUT 900)

@@ -357,6 +357,37 @@ class AllServersLost(TotalLossTest):
         self.assertEqual(self.cluster.clients[0].process.pid, agent)
 
 
+class FormerServers(TotalLossTest):
+    def test_a_former_server_gets_neither_into_the_cluster_nor_its_clients_back(self) -> None:
+        cluster = self.cluster = self.enterContext(RecommendedCluster(2, 1)).start('heartbeat_grace = "1h"')
+        (first, former), client, token = cluster.servers, cluster.clients[0], cluster.token
+        self.back_up_and_change_jobs()
+        former.kill9()
+        first.erase()
+        cluster.servers, cluster.agents = [first], [first, client]
+        self.addCleanup(former.destroy)
+        self.restore(token)
+        join = cluster.init().join_server
+        self.assertIn("move /var/lib/drover/server aside", former.machine.error(join))
+
+        first.stop()
+        client.stop()
+        self.write_peers_file(former)
+        former.start()
+        client.add_config(f'client {{ servers = ["{former.rpc_address}"] }}')
+        client.launch()
+        wait_logged(client, "from before a restore")
+        self.assertEqual((len(self.tasks(SAVED_TASK)), self.tasks(UPDATED_TASK)), (2, []))
+
+        first.start()
+        former.stop()
+        state_dir(former).rename(f"{former.data_dir}/aside")
+        former.set_up(join)
+        cluster.servers.append(former)
+        cluster.wait_healthy()
+        cluster.assert_intact()
+
+
 class RareOutages(TotalLossTest):
     def test_keystore_copy_and_a_client_that_joined_after_the_snapshot(self) -> None:
         cluster = self.cluster = self.enterContext(RecommendedCluster(1, 2))

@@ -56,6 +56,7 @@ drover_python_test(NAME process_drivers LABEL e2e SCRIPT process_drivers_test.py
 drover_python_test(NAME docker LABEL e2e SCRIPT docker_test.py TIMEOUT 600)
 drover_python_test(NAME docker_jobs SLOW LABEL e2e SCRIPT docker_jobs_test.py TIMEOUT 600)
 drover_python_test(NAME images SLOW LABEL e2e SCRIPT images_test.py TIMEOUT 600)
+drover_python_test(NAME mixed_clients LABEL e2e SCRIPT mixed_clients_test.py TIMEOUT 600)
 drover_python_test(NAME image_pulls SLOW LABEL e2e SCRIPT image_pulls_test.py ARGS Oci OciOnly TIMEOUT 600)
 drover_python_test(NAME image_pulls_docker LABEL long SCRIPT image_pulls_test.py ARGS Docker TIMEOUT 900)
 drover_python_test(NAME image_commands SLOW LABEL e2e SCRIPT image_commands_test.py TIMEOUT 600)

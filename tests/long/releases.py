@@ -19,6 +19,7 @@ TARGETS = ("drover", "drover-driver-exec", "drover-driver-raw_exec", "drover-log
 SCENARIOS: dict[str, tuple[list[str], list[str]]] = {
     "upgrade": ([UPGRADE_TEST], []),
     "upgrade_under_load": ([UPGRADE_TEST], ["-k", "under_load"]),
+    "rollback": ([str(SOURCE / "tests/cluster/rollback_test.py")], []),
     "linearizable": ([FAULTS_TEST, "--servers"], ["test_each_is_restarted_in_turn"]),
     "client": ([FAULTS_TEST, "--node"], ["test_a_node_hears_from_some_servers_only", "test_the_leader_is_killed",
                                          "test_all_are_killed_at_once", "test_each_is_restarted_in_turn"]),
@@ -27,7 +28,7 @@ RELEASES = {
     "b758592": ["client"],  # this release has no server replication, so it cannot do a rolling upgrade
     "e55347d7": ["upgrade", "linearizable", "client"],
     "eb9e835e": ["upgrade_under_load", "linearizable", "client"],
-    "1e678f71": ["upgrade_under_load", "linearizable", "client"],
+    "1e678f71": ["rollback", "upgrade_under_load", "linearizable", "client"],
 }
 
 
@@ -44,7 +45,8 @@ def build(commit: str) -> Path:
             Path(staging, commit).rename(tree)
     if not (tree / "build/dev/build.ninja").exists():
         run("cmake", "-S", tree, "--preset", "dev")
-    run("cmake", "--build", tree / "build/dev", "--target", *TARGETS)
+    containers = ["drover-driver-oci"] if "rollback" in RELEASES[commit] else []
+    run("cmake", "--build", tree / "build/dev", "--target", *TARGETS, *containers)
     return tree / "build/dev/bin/drover"
 
 

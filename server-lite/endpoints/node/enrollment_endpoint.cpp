@@ -16,6 +16,7 @@
 #include "server-lite/membership/members.h"
 #include "server-lite/state/enrollment.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/log_identity.h"
 #include "server-lite/state/removals.h"
 #include "tls/cluster_ca.h"
 #include "tls/join_token.h"
@@ -297,6 +298,7 @@ void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const M
             DROVER_TRY(const auto ca, require_ca(s));
             out.set_region(replica.region);
             out.set_cluster_id(s.cluster_id);
+            out.set_log_id(log_id(s));
             out.set_trust_bundle(trust_bundle(*ca, replica.runtime.unix_now()));
             *out.mutable_authorities() = ca->authorities();
             return s.table(TableId::ClusterCa);

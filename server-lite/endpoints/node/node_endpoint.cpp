@@ -19,6 +19,7 @@
 #include "server-lite/leader/restore_watcher.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/state/log_identity.h"
 #include "server-lite/state/restore.h"
 #include "tls/join_token.h"
 
@@ -38,6 +39,7 @@ void fill(Replica& replica, const DutyRef<Heartbeats>& current_heartbeats, NodeH
     response.set_identity_required(requires_introduction(replica));
     const auto state = replica.store.snapshot();
     response.set_on_hold(state->on_hold());
+    response.set_log_lineage(log_lineage(*state));
     if (const auto node = state->node(node_id))  // a restored state knows nothing of what the node said since
         response.set_given_up_index(std::max(node->last_missed_heartbeat_index(), state->restored));
 }

@@ -301,6 +301,8 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
                                                PeersResponse response;
                                                for (auto& address : replica.server_addresses())
                                                    response.add_addresses(std::move(address));
+                                               for (const auto& peer : replica.log().peers())
+                                                   response.add_ids(peer.id);
                                                if (response.addresses().empty() && current_leader())
                                                    response.add_addresses(own_address(replica));
                                                done(std::move(response));

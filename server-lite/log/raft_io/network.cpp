@@ -26,7 +26,7 @@ constexpr int kUnreachableMs = 2000;
 // The gRPC service that receives messages from peers.
 class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
  public:
-    explicit Inbox(const ports::ClusterTls& tls) : tls_(tls) {}
+    Inbox(const ports::ClusterTls& tls, LogId log_id) : tls_(tls), log_id_(std::move(log_id)) {}
     void open(Receive receive) {
         const std::unique_lock lock(mutex_);
         receive_ = std::move(receive);
@@ -36,6 +36,12 @@ class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
         receive_ = nullptr;
     }
     bool take(raftwire::Envelope& envelope) {
+        if (const auto own = log_id_();
+            !own.empty() && !envelope.log_id().empty() && own != envelope.log_id()) {
+            tls_.warn("server.raft", "refusing a server that has another log", envelope.from_address(),
+                      "stop the server from before the restore, and move its <data_dir>/server aside");
+            return true;
+        }
         auto message = from_wire(envelope);
         const std::shared_lock lock(mutex_);
         if (receive_ && message) receive_(envelope.from_address(), std::move(*message));
@@ -76,6 +82,7 @@ class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
 
  private:
     const ports::ClusterTls& tls_;
+    const LogId log_id_;
     std::shared_mutex mutex_;
     Receive receive_;
 };
@@ -178,8 +185,11 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
     std::shared_ptr<Stream> self_;  // keeps this object alive until OnDone()
 };
 
-GrpcNetwork::GrpcNetwork(std::shared_ptr<const ports::ClusterTls> tls, std::string region)
-    : tls_(std::move(tls)), region_(std::move(region)), inbox_(std::make_unique<Inbox>(*tls_)) {}
+GrpcNetwork::GrpcNetwork(std::shared_ptr<const ports::ClusterTls> tls, std::string region, LogId log_id)
+    : tls_(std::move(tls)),
+      region_(std::move(region)),
+      log_id_(std::move(log_id)),
+      inbox_(std::make_unique<Inbox>(*tls_, log_id_)) {}
 
 GrpcNetwork::~GrpcNetwork() {
     stop();
@@ -200,6 +210,7 @@ void GrpcNetwork::start(std::string own_address, Receive receive) {
 void GrpcNetwork::send(const std::string& address, Message message) {
     raftwire::Envelope envelope;
     to_wire(message, envelope);
+    envelope.set_log_id(log_id_());
     const std::lock_guard lock(mutex_);
     if (stopped_ || address.empty()) return;
     envelope.set_from_address(own_address_);

@@ -30,9 +30,13 @@ class Network {
 
 class GrpcNetwork final : public Network {
  public:
+    // Returns the identity of this server's log, or "". Messages from another log are dropped.
+    using LogId = std::function<std::string()>;
+
     // With TLS, peers must present a server certificate for this region.
-    explicit GrpcNetwork(std::shared_ptr<const ports::ClusterTls> tls = std::make_shared<ports::ClusterTls>(),
-                         std::string region = "global");
+    explicit GrpcNetwork(
+        std::shared_ptr<const ports::ClusterTls> tls = std::make_shared<ports::ClusterTls>(),
+        std::string region = "global", LogId log_id = [] { return std::string(); });
     ~GrpcNetwork() override;
     // The service to register with the server's listener. The network must outlive that listener.
     grpc::Service& service();
@@ -47,6 +51,7 @@ class GrpcNetwork final : public Network {
     class Stream;
     const std::shared_ptr<const ports::ClusterTls> tls_;
     const std::string region_;
+    const LogId log_id_;
     std::unique_ptr<Inbox> inbox_;
     std::mutex mutex_;
     std::string own_address_;

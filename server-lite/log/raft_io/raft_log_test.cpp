@@ -28,7 +28,8 @@ struct Node {
 
     void start() {
         machine = std::make_unique<RecordingFsm>();
-        network = std::make_unique<GrpcNetwork>();
+        network = std::make_unique<GrpcNetwork>(std::make_shared<ports::ClusterTls>(), "global",
+                                                [id = log_id] { return id; });
         ASSERT_NO_FATAL_FAILURE(listen());
         auto opened = RaftLog::open(options, system_runtime(), network.get(), *machine);
         ASSERT_TRUE(opened) << opened.error().message();
@@ -67,7 +68,7 @@ struct Node {
 
     LogDir dir;
     RaftLogOptions options;
-    std::string address;
+    std::string address, log_id;
     std::unique_ptr<RecordingFsm> machine;
     TermObserver terms;
     std::unique_ptr<GrpcNetwork> network;
@@ -102,6 +103,17 @@ struct ThreeServers : ::testing::Test {
     }
     Node nodes[3];
 };
+
+TEST_F(ThreeServers, AServerWithAnotherLogTakesNoPart) {
+    for (auto& node : nodes) node.log_id = &node == &nodes[2] ? "former" : "restored";
+    ASSERT_NO_FATAL_FAILURE(bootstrap_log());
+    for (int i = 0; i < 20; ++i) write("x");
+    EXPECT_TRUE(nodes[2].commands().empty());
+    nodes[2].stop();
+    nodes[2].log_id = "";
+    ASSERT_NO_FATAL_FAILURE(nodes[2].start());
+    EXPECT_TRUE(eventually([&] { return nodes[2].commands().size() >= 20; }));
+}
 
 TEST_F(ThreeServers, ElectReplicateAndFailOver) {
     ASSERT_NO_FATAL_FAILURE(bootstrap_log());

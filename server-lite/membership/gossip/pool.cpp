@@ -43,6 +43,13 @@ bool in_different_clusters(const Member& a, const Member& b) {
            !other.empty() && cluster != other;
 }
 
+// Whether one of two servers of a cluster is from before a restore onto new servers.
+bool have_different_logs(const Member& a, const Member& b) {
+    const auto log = tag(a, "log"), other = tag(b, "log");
+    return tag(a, "region") == tag(b, "region") && tag(a, "cluster") == tag(b, "cluster") && !log.empty() &&
+           !other.empty() && log != other;
+}
+
 }  // namespace
 
 Pool::Pool(std::string id, const Profile& profile, Member self, uint64_t seed, int64_t now)
@@ -125,6 +132,11 @@ Packet Pool::answer(int64_t now, const Packet& request) {
 // Returns why the server may not join, or "" if it may.
 std::string Pool::join_refusal(const Member& member) {
     if (is_removed(member)) return std::string(kRemovedServer);
+    if (have_different_logs(self(), member))
+        return fmt::format(
+            "{} and {} have different logs: stop the one from before the restore, and move its "
+            "<data_dir>/server aside",
+            member.name(), name_);
     if (const auto* original = live_duplicate(member))
         return fmt::format(
             "{} has the ID of the live server {}, so its data_dir is a copy: give it an empty one",
@@ -226,7 +238,7 @@ const Member* Pool::find(const std::string& name) const {
 }
 
 void Pool::merge(int64_t now, const Member& update, bool from_full_state, const std::string& sender) {
-    if (!is_valid(update)) return;
+    if (!is_valid(update) || have_different_logs(self(), update)) return;
     if (update.name() == name_) return merge_self(update);
     if (is_removed(update)) return;
     const auto found = rows_.find(update.name());

@@ -145,6 +145,20 @@ TEST(Gossip, ARegionHasOneCluster) {
     EXPECT_EQ(seen(*b), "b.global=ALIVE");
 }
 
+TEST(Gossip, AClusterHasOneLog) {
+    const auto with_log = [](const std::string& name, const std::string& log) {
+        Options o = options(name);
+        o.tags = [=] { return std::map<std::string, std::string>{{"region", "global"}, {"log", log}}; };
+        return start(o);
+    };
+    const auto restored = with_log("a", "2"), former = with_log("b", "1"), empty = with_log("c", "");
+    EXPECT_EQ(empty->join({address(*restored)}).value_or(-1), 1);
+    const auto refused = former->join({address(*restored)});
+    ASSERT_FALSE(refused);
+    EXPECT_NE(refused.error().message().find("move its <data_dir>/server aside"), std::string::npos);
+    EXPECT_EQ(seen(*former), "b.global=ALIVE");
+}
+
 TEST(Gossip, JoiningRequiresTheKey) {
     auto keyed = [](const std::string& name, const std::string& key) {
         Options o = options(name);

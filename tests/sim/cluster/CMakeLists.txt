@@ -11,6 +11,7 @@ drover_test(NAME cluster_sim LABEL sim PCH SERVER TIMEOUT 900 DEPS server-lite s
     queue_properties_test.cpp
     quota_sharing_test.cpp
     reservations_test.cpp
+    restored_state_test.cpp
     restores_test.cpp
     simulation_test.cpp
 )

@@ -82,6 +82,13 @@ bool Client::boot() {
 bool Client::kill_agent() {
     mark_fault();
     for (const auto& [id, runner] : runners) runner->attempt.agent_down |= runner->attempt.runs();
+    // A task that a shutdown has begun to stop stays interrupted, even if the agent dies before signalling
+    // it.
+    for (const auto& [id, stored] : store)
+        for (const auto& [task, record] : stored.tasks)
+            if (shutting_down_ && agent::stop_request(record) == agent::StopRequest::Shutdown)
+                for (auto& process : ledger.attempts.at(id).processes)
+                    process.told_to_stop |= process.running && process.task == task;
     runners.clear();
     memory_ = {};
     ++agents_;
