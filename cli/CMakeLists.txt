@@ -139,7 +139,7 @@ drover_room(NAME cli_setup ROOM cli PCH FULL
     plugin/plugin_install.cpp
     plugin/plugin_source.cpp
   DEPS base proto crypto model hcl http jobspec tls
-  LIBS drover_cli drover_daemon_config drover_agent_common)
+  LIBS drover_cli drover_daemon_config drover_agent_common drover_agent_link)
 target_link_libraries(drover_cli PUBLIC drover_cli_setup)
 
 # Configures Vault and Consul for workload identities.

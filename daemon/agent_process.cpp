@@ -8,6 +8,7 @@
 #include "agent/host/config_check.h"
 #include "agent/integrations/consul/client.h"
 #include "agent/integrations/vault/client.h"
+#include "agent/link/known_servers.h"
 #include "agent/link/remote_cluster.h"
 #include "agent/services/consul_advertiser.h"
 #include "api/audit/trail.h"
@@ -26,6 +27,7 @@
 #include "daemon/agent_protection.h"
 #include "daemon/agent_self.h"
 #include "daemon/certificate_renewer.h"
+#include "daemon/enrollment.h"
 #include "daemon/expiry_monitor.h"
 #include "daemon/join/auto_joiner.h"
 #include "daemon/plugin_installer.h"
@@ -394,6 +396,8 @@ Status AgentProcess::reload(const agentconfig::AgentConfig& config, const std::v
         settings_.config_files = files;
     }
     if (!client_) return {};
+    if (remote_ && renewer_)
+        agent::track_servers(client_state_dir(settings_.config), *remote_);  // after `cluster join`
     DROVER_TRY(auto node, make_node());
     client_->reload(std::move(node), config.plugin_dir(), plugin_blocks(config, files));
     return agent::hide_agent_files(settings_.config, settings_.data_dir, all_config_paths(settings_));

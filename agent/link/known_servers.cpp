@@ -5,6 +5,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "model/lineage.h"
 
 namespace drover::agent {
 namespace {
@@ -27,7 +28,7 @@ Status save_servers(const std::string& client_dir, const std::vector<std::string
 
 std::function<void(std::vector<std::string>)> track_servers(const std::string& client_dir,
                                                             RemoteCluster& remote) {
-    const std::string path = client_dir + "/lineage";
+    const std::string path = join_path(client_dir, model::kLineageFile);
     std::string lineage = read_file(path, kLineageBytesMax).value_or("");
     std::erase_if(lineage,
                   [](char c) { return c <= ' ' || c > '~'; });  // gRPC accepts only printable metadata

@@ -38,6 +38,7 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         std::shared_ptr<const Message> request;
         Done done;
         std::vector<std::string> tried;
+        std::vector<std::string> reasons;             // why they failed, without duplicates
         std::shared_ptr<ports::CancelToken> attempt;  // of the present try
         bool cancelled = false;
     };
@@ -111,7 +112,7 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         if (!server) {
             std::sort(call->tried.begin(), call->tried.end());
             return call->done(make_error(Code::Unavailable, "no server reachable (tried {}): {}",
-                                         join(call->tried, ", "), last.message()));
+                                         join(call->tried, ", "), join(call->reasons, "; ")));
         }
         server->call(
             *call->method, call->request, 0,
@@ -153,6 +154,8 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         }
         if (result) return call->done(std::move(result));
         if (stopping) return call->done(make_error(Code::Cancelled, "call was cancelled"));
+        if (!contains(call->reasons, result.error().message()))
+            call->reasons.push_back(result.error().message());
         if (failed) return attempt(call, result.error());
         call->done(std::move(result));
     }

@@ -153,6 +153,12 @@ Result<HttpReply> Client::State::exchange(const RawRequest& request,
     const bool streaming = on_head && on_head(reply);
     for (;;) {
         DROVER_TRY(const std::string piece, answer->read(patience()));
+        // The agent's own errors are plain text, and only its 404 can be empty.
+        if (piece.empty() && reply.status >= 400 && reply.status != 404 &&
+            (reply.body.empty() || reply.body.starts_with('<')))
+            if (const auto proxy = answer->with_body("").proxy; !proxy.empty())
+                reply.body =
+                    fmt::format("from the proxy {}; to bypass it, add the agent's host to no_proxy", proxy);
         if (piece.empty() || (streaming && !on_data(piece))) return reply;
         if (streaming) continue;
         if (reply.body.size() + piece.size() > options.body_bytes_max)

@@ -3,9 +3,13 @@
 #include <algorithm>
 
 #include "agent/common/failpoint.h"
+#include "agent/link/known_servers.h"
+#include "base/clock.h"
+#include "base/files.h"
 #include "base/strings.h"
 #include "cli/cluster/setup_machine.h"
 #include "cli/cluster/setup_remote.h"
+#include "model/lineage.h"
 #include "server-lite/state/log_identity.h"
 #include "tls/join_token.h"
 
@@ -47,6 +51,18 @@ Status check_same_log(MachineSetup& machine, const std::string& log_id) {
                       machine.config().data_dir());
 }
 
+// Makes a client leave any servers from before a restore, even if they still answer.
+Status follow_servers(const agentconfig::AgentConfig& config, const cluster::ClusterCAResponse& ca,
+                      const cluster::EnrollResponse& response) {
+    std::vector<std::string> addresses;
+    for (const auto& peer : response.servers()) addresses.push_back(peer.rpc());
+    if (ca.log_id().empty() || addresses.empty()) return {};
+    const std::string dir = daemon::client_state_dir(config);
+    DROVER_CHECK(agent::save_servers(dir, addresses));
+    return write_file_durable(join_path(dir, model::kLineageFile),
+                              model::format_lineage(ca.cluster_id(), ca.log_id(), unix_now()) + "\n", 0600);
+}
+
 // Renews the certificate, the trust bundle and the list of servers, which the agent reads when it is
 // reloaded. Uses the token only if the machine is not enrolled.
 Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::string& token,
@@ -82,6 +98,7 @@ Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::st
                           "restart the agent",
                           pool, machine.cluster_file());
     DROVER_CHECK(daemon::store_credentials(config.data_dir(), *issued));
+    if (restored) DROVER_CHECK(follow_servers(config, server.ca, issued->response));
     if (!knows_ca)
         notify(
             "Replaced this machine's trusted CAs with those of the token's cluster, which has the same ID.");

@@ -91,8 +91,9 @@ void check_proxies(Report& report) {
     for (const std::string scheme : {"http", "https"}) {
         const auto proxy = http::proxy_for(options, *http::parse_url(scheme + "://host.invalid"));
         if (proxy && !*proxy) continue;
-        const std::string name = proxy.value_or(std::nullopt).value_or(http::Proxy()).name();
-        const auto connected = proxy ? http::Client().dial("http://" + name) : proxy.error();
+        const auto at = proxy.value_or(std::nullopt).value_or(http::Proxy());
+        const std::string name = at.name();
+        const auto connected = proxy ? http::Client().dial(at.url.origin()) : proxy.error();
         if (connected)
             report.ok("proxy", fmt::format("{}_proxy: {} accepts connections", scheme, name));
         else

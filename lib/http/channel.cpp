@@ -261,6 +261,9 @@ Failure Channel::classify(CURLcode code) const {
                 "connect: " + (number != 0 ? errno_text(number) : text), proxy};
     if (const auto tls = tls_failure(code, at_proxy); tls && (sent_ || handshakes_ > 0))
         return {tls->cause, peer.authority(), tls->detail, proxy};
+    if (code == CURLE_PROXY && session_->get(CURLINFO_PROXY_ERROR) == CURLPX_REPLY_NOT_ALLOWED)
+        return {Cause::ProxyUnusable, "", "its rules do not allow a connection to " + url_.authority(),
+                proxy};
     if (at_proxy) return {Cause::ProxyUnusable, "", text, proxy};
     switch (code) {
         case CURLE_GOT_NOTHING:

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "http/client_state.h"
 
-
-
 namespace drover::http {
 
 Result<std::shared_ptr<TlsContext>> ClientState::tls() {

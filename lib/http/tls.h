@@ -21,7 +21,7 @@ struct TlsOptions {
     // Trusted CAs in PEM format. If all three are empty, the system's roots are used.
     std::string ca_file;
     std::string ca_dir;
-    std::string ca_pem;  // inline PEM
+    std::string ca_pem;            // inline PEM
     bool with_system_cas = false;  // trusts the system's roots in addition
     // Client certificate and key in PEM format. The key may be in the certificate's file.
     std::string cert_file;

@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "model/canonicalize.h"
 #include "model/own_fields.h"
 #include "model/status.h"
 #include "model/validate.h"
@@ -10,6 +11,31 @@
 
 namespace drover::server {
 namespace {
+
+// The stored job is canonical. Gives the sent one the service names and the implied blocks that its settings
+// are in.
+void align_with_stored(const model::Job& stored, model::Job& sent) {
+    if (!model::check_size(sent)) return;  // validation refuses it
+    model::Job canonical = sent;
+    model::canonicalize(canonical);
+    const auto name_services = [](const auto& from, auto& to) {
+        for (int i = 0; i < std::min(from.services_size(), to.services_size()); ++i)
+            to.mutable_services(i)->set_name(from.services(i).name());
+    };
+    for (auto& group : *sent.mutable_task_groups()) {
+        const auto *before = model::find_group(stored, group.name()),
+                   *full = model::find_group(canonical, group.name());
+        if (before == nullptr || full == nullptr) continue;
+        name_services(*full, group);
+        if (before->update().has_template_deadline() && full->has_update()) group.mutable_update();
+        for (auto& task : *group.mutable_tasks()) {
+            if (const auto* same = model::find_task(*full, task.name())) name_services(*same, task);
+            if (const auto* old = model::find_task(*before, task.name());
+                old != nullptr && !old->log_config().output().empty())
+                task.mutable_log_config();
+        }
+    }
+}
 
 // Does nothing unless the write is a `Request`. `find` returns a pointer to the stored object, or null.
 template <class Request, class Object, class Find>
@@ -20,9 +46,10 @@ void merge_write_as(MergedWrite& write, Object* (Request::*object)(), Find find)
     const auto stored = find(sent);
     if (!stored) return;
     const auto merged = std::make_shared<Request>(sent);
+    if constexpr (std::is_same_v<Object, model::Job>) align_with_stored(*stored, *merged->mutable_job());
     const auto& cleared = sent.write().nomad_client().cleared_keys();
     write.kept = model::keep_own_fields(*stored, *(*merged.*object)(), {cleared.begin(), cleared.end()});
-    write.request = merged;
+    if (!write.kept.empty()) write.request = merged;
 }
 
 }  // namespace
@@ -45,19 +72,27 @@ MergedWrite merge_nomad_write(const State& state, std::shared_ptr<const google::
     return write;
 }
 
-void warn_of_kept_fields(const std::set<std::string>& kept, google::protobuf::Message& response) {
+void report_kept_fields(const std::set<std::string>& kept,
+                        Result<std::unique_ptr<google::protobuf::Message>>& result) {
     if (kept.empty()) return;
     const std::string names = join({kept.begin(), kept.end()}, ", ");
+    const std::string note = fmt::format(
+        "Kept the settings that Nomad's client does not know: {}. To change or remove them, use drover's "
+        "CLI.",
+        names);
+    if (!result) {
+        // Callers compare the text of the other errors.
+        if (const Code code = result.error().code(); code == Code::InvalidArgument || code == Code::Unknown)
+            result = make_error(code, "{}\n{}", trim(result.error().message()), note);
+        return;
+    }
+    auto& response = **result;
     const auto* field = response.GetDescriptor()->FindFieldByName("warnings");
     if (field == nullptr)
         return log::warn("server", "kept settings that Nomad's client does not know", {{"settings", names}});
     std::string warnings = response.GetReflection()->GetString(response, field);
     if (!warnings.empty()) warnings += "\n\n";
-    warnings +=
-        model::format_warnings({fmt::format("Kept the settings that Nomad's client does not know: {}. To "
-                                            "change or remove them, use drover's CLI.",
-                                            names)});
-    response.GetReflection()->SetString(&response, field, std::move(warnings));
+    response.GetReflection()->SetString(&response, field, warnings + model::format_warnings({note}));
 }
 
 }  // namespace drover::server

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Completes a write by Nomad's client with the stored settings that it cannot know (lib/model/own_fields.h).
-// This precedes authorization and validation, so both apply to the merged object.
+// Authorization and validation then apply to the merged object.
 #pragma once
 #include <memory>
 #include <set>
@@ -17,7 +17,8 @@ struct MergedWrite {
 
 // Returns any other request unchanged.
 MergedWrite merge_nomad_write(const State& state, std::shared_ptr<const google::protobuf::Message> request);
-// Adds a warning to the response, or logs it if the response has no place for one.
-void warn_of_kept_fields(const std::set<std::string>& kept, google::protobuf::Message& response);
+// Names them in the response's warnings or in a validation error, or else in the log.
+void report_kept_fields(const std::set<std::string>& kept,
+                        Result<std::unique_ptr<google::protobuf::Message>>& result);
 
 }  // namespace drover::server

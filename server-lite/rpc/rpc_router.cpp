@@ -250,8 +250,13 @@ Status RpcRouter::check_client_lineage(std::string_view lineage) const {
 }
 
 void RpcRouter::serve(const CallPtr& rpc) {
-    const auto merged = merge_nomad_write(*replica_.store.snapshot(), rpc->request);
-    if (auto allowed = contain("authorization", [&] { return authorize(*rpc, *merged.request); }); !allowed)
+    MergedWrite merged;
+    const auto admit = [&]() -> Status {
+        DROVER_CHECK(authorize(*rpc, *rpc->request));  // first, because merging is costly
+        merged = merge_nomad_write(*replica_.store.snapshot(), rpc->request);
+        return merged.kept.empty() ? Status() : authorize(*rpc, *merged.request);
+    };
+    if (auto allowed = contain("authorization", admit); !allowed)
         return rpc->done(std::move(allowed).error());
     if (replay_response(rpc)) return;
     if (auto allowed = check_hold(*replica_.store.snapshot(), rpc->method, *rpc->request); !allowed)
@@ -262,7 +267,7 @@ void RpcRouter::serve(const CallPtr& rpc) {
     endpoints_->call(
         rpc->method, merged.request,
         [this, rpc, id, kept = merged.kept](Result<std::unique_ptr<Message>> result) {
-            if (result) warn_of_kept_fields(kept, **result);
+            report_kept_fields(kept, result);
             if (id != 0 && !remove_blocked(id) && !result && result.error().code() == Code::Cancelled)
                 return interrupted(rpc);
             on_local_result(rpc, std::move(result));

@@ -2,6 +2,7 @@
 #include "server-lite/state/log_identity.h"
 
 #include "base/strings.h"
+#include "model/lineage.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/state/state.h"
 
@@ -20,7 +21,7 @@ const std::string& log_id(const State& state) {
 
 std::string log_lineage(const State& state) {
     if (log_id(state).empty() || !state.last_restore) return "";
-    return fmt::format("{}/{}/{}", state.cluster_id, log_id(state), last_restore_time(state));
+    return model::format_lineage(state.cluster_id, log_id(state), last_restore_time(state));
 }
 
 Status check_lineage(const State& state, std::string_view of_client) {

@@ -387,6 +387,18 @@ class FormerServers(TotalLossTest):
         cluster.wait_healthy()
         cluster.assert_intact()
 
+    def test_join_moves_a_client_away_from_a_former_leader(self) -> None:
+        cluster = self.cluster = self.enterContext(RecommendedCluster(2, 1))
+        former, new = cluster.servers
+        cluster.servers = [former]
+        cluster.start('heartbeat_grace = "1h"')
+        self.back_up_and_change_jobs()
+        for name in ("passphrase", "backup.snap"):
+            shutil.copy(former.machine.root / name, new.machine.root)
+        cluster.servers, cluster.agents = [new], [new, *cluster.clients]
+        self.addCleanup(former.destroy)
+        self.restore(cluster.token)
+
 
 class RareOutages(TotalLossTest):
     def test_keystore_copy_and_a_client_that_joined_after_the_snapshot(self) -> None:

@@ -26,6 +26,22 @@ JOB = """job "array" {
     }
   }
 }"""
+SERVICE = """job "web" {
+  datacenters = ["elsewhere"]
+  update { template_deadline = "4h" } # own
+  gang "all" { recovery = "individual" } # own
+  group "g" {
+    gang = "all" # own
+    task "t" {
+      driver = "raw_exec"
+      config { command = "/bin/true" }
+      service {
+        provider     = "nomad"
+        passing_only = true # own
+      }
+    }
+  }
+}"""
 
 
 class MixedClients(unittest.TestCase):
@@ -34,10 +50,10 @@ class MixedClients(unittest.TestCase):
         self.file = Path(self.agent.dir, "job.hcl")
         self.file.write_text(JOB)
 
-    def nomad(self, *args: str, stdin: str = "") -> str:
+    def nomad(self, *args: str, stdin: str = "", code: int = 0) -> str:
         done = subprocess.run([require_program("nomad"), *args], input=stdin, capture_output=True, text=True,
                               env={"NOMAD_ADDR": f"http://127.0.0.1:{self.agent.http}"}, check=False, timeout=60)
-        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(done.returncode, code, done.stderr)
         return done.stdout + done.stderr
 
     def test_nomad_keeps_the_settings_of_a_job(self) -> None:
@@ -52,6 +68,15 @@ class MixedClients(unittest.TestCase):
 
         self.agent.put("/v1/jobs", {"Job": stored})  # any other caller removes a setting by omitting it
         self.assertNotIn("MaxConcurrent", self.agent.get("/v1/job/array")["TaskGroups"][0])
+
+    def test_a_plain_file_keeps_settings_in_implied_blocks(self) -> None:
+        self.agent.cli("job", "run", "-detach", "-", stdin=SERVICE)
+        plain = "\n".join(line for line in SERVICE.splitlines() if not line.endswith("# own"))
+        self.nomad("job", "run", "-detach", "-", stdin=plain)
+        group = self.agent.get("/v1/job/web")["TaskGroups"][0]
+        self.assertEqual((group["Update"]["TemplateDeadline"], group["Tasks"][0]["Services"][0]["PassingOnly"]),
+                         (4 * 3600 * 10**9, True))
+        self.assertIn("use drover's CLI", self.nomad("job", "run", "-", stdin=plain.replace('"g"', '"h"'), code=1))
 
     def test_nomad_keeps_the_settings_of_quotas_namespaces_and_the_scheduler(self) -> None:
         scheduler = "/v1/operator/scheduler/configuration"

@@ -166,12 +166,14 @@ NETWORK_LIMITS = [
         "one address": lambda n: send.connections(n, n)}, margin=1),
 
     Limit("Status line", "256 KiB", 256 * KIB, "longer than 262144 bytes", {
+        "check, few headers": lambda n: send.check(head(OK, n, 3)),
+        "check, many headers": lambda n: send.check(head(OK, n, 900))}),
+    Limit("Status line", "100 KiB", 100 * KIB, "a header is too long", {
         "check, one value": lambda n: send.check(head(OK, n)),
-        "check, many headers": lambda n: send.check(head(OK, n, 900)),
         "artifact, one value": lambda n: send.artifact(head(OK, n)),
         "artifact, one name": lambda n: send.artifact(head(OK, n, pattern="@: a")),
         "artifact, reason": lambda n: send.artifact(head("", n, pattern="HTTP/1.1 200 @")),
-        "registry, one value": lambda n: send.pull(head(OK.replace("200 OK", "404 No"), n), "404")}),
+        "registry, one value": lambda n: send.pull(head(OK.replace("200 OK", "404 No"), n), "404")}, margin=100),
     Limit("Status line", "1,000 headers", 1000, "more than 1000 headers", {
         "check": lambda n: send.check(OK + "X: a\r\n" * (n - 2) + "\r\n")}, logged="more than 1000 headers"),
     Limit("Nesting of JSON from", "256 levels", 256, "too many levels or elements", {

@@ -133,10 +133,9 @@ void node_register(Replica& replica, TokenResolver& resolver, const DutyRef<Hear
         node.set_status(existing->status());
     cmd::Command command;
     auto& upsert = *command.mutable_node_upsert();
-    const bool now_ready = node.status() == model::kNodeStatusReady;
     const bool was_ready = existing && existing->status() == model::kNodeStatusReady;
     NodeHeartbeatResponse response;
-    if (now_ready && (!was_ready || placement_differs(*existing, node)))
+    if (node.status() == model::kNodeStatusReady && (!was_ready || placement_differs(*existing, node)))
         for (auto& eval : node_evals(replica.runtime, *state, node, model::kTriggerNodeUpdate)) {
             response.add_eval_ids(eval.id());
             *upsert.add_evals() = std::move(eval);
