@@ -28,6 +28,10 @@ Status save_servers(const std::string& client_dir, const std::vector<std::string
 
 std::function<void(std::vector<std::string>)> track_servers(const std::string& client_dir,
                                                             RemoteCluster& remote) {
+    if (auto known = load_servers(client_dir))
+        remote.set_servers(std::move(*known));
+    else
+        log::warn("client", "cannot load the saved server addresses", {{"error", known.error().message()}});
     const std::string path = join_path(client_dir, model::kLineageFile);
     std::string lineage = read_file(path, kLineageBytesMax).value_or("");
     std::erase_if(lineage,
@@ -35,10 +39,6 @@ std::function<void(std::vector<std::string>)> track_servers(const std::string& c
     remote.track_lineage(std::move(lineage), [path](const std::string& latest) {
         return write_file_durable(path, latest + "\n", 0600);
     });
-    if (auto known = load_servers(client_dir))
-        remote.set_servers(std::move(*known));
-    else
-        log::warn("client", "cannot load the saved server addresses", {{"error", known.error().message()}});
     return [client_dir, &remote](std::vector<std::string> servers) {
         if (auto saved = save_servers(client_dir, servers); !saved)
             log::warn("client", "cannot save the server addresses", {{"error", saved.error().message()}});

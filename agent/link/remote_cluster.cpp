@@ -239,9 +239,16 @@ void RemoteCluster::set_servers(std::vector<std::string> servers) {
 }
 
 void RemoteCluster::track_lineage(std::string lineage, std::function<Status(const std::string&)> save) {
-    const std::lock_guard lock(impl_->mutex);
-    impl_->lineage = std::move(lineage);
-    impl_->save_lineage = std::move(save);
+    std::vector<std::shared_ptr<ports::CancelToken>> stale;  // blocking queries would stay there for minutes
+    {
+        const std::lock_guard lock(impl_->mutex);
+        for (const auto& call : impl_->open)
+            if (lineage != impl_->lineage && !contains(impl_->told, call->tried.back()))
+                stale.push_back(call->attempt);
+        impl_->lineage = std::move(lineage);
+        impl_->save_lineage = std::move(save);
+    }
+    for (const auto& attempt : stale) attempt->cancel();  // the call goes on to the next server
 }
 
 void RemoteCluster::set_discovered(std::vector<std::string> servers) {
