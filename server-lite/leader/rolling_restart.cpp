@@ -16,6 +16,7 @@ namespace {
 
 constexpr int64_t kRequestLapseNs = kMinute;  // a caller that is silent for this long has given up
 constexpr int64_t kRecoveryPollNs = kSecond;
+constexpr int64_t kReportAgeMaxNs = 5 * kSecond;
 
 // Returns whether an allocation that is serving now has yet to show that it stays up. If it fails after a
 // restart, the template change need not be the cause.
@@ -23,7 +24,12 @@ bool is_unproven(const model::TaskGroup& group, const AllocRecord& record, int64
     const auto& alloc = *record.alloc;
     if (awaits_restart(record) || is_paused(alloc)) return true;
     if (alloc.deployment_status().canary() && !alloc.deployment_status().healthy()) return true;
-    return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group);
+    // Any change of the allocation resets min_uptime(), so the client's clock must agree.
+    const auto is_recent = [&](const auto& task) {
+        return now - task.second.started_at() < kReportAgeMaxNs + settle_time(group);
+    };
+    return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group) &&
+           std::ranges::any_of(alloc.task_states(), is_recent);
 }
 
 uint64_t count_restarts(const model::Allocation& alloc) {
@@ -153,10 +159,10 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     // An unproven allocation's restart uses no budget, but it must not seem to serve until that is reported.
     std::set<std::string_view> about_to_restart;
     for (const auto& [id, turn] : turns_)
-        if (const auto other = state.alloc(id); other && id != record.brief.id && records_restarts(state) &&
-                                                restart_time(*other) == 0 && turn.settles_at > mono &&
-                                                is_serving(state, *other) &&
-                                                count_restarts(*other->alloc) <= turn.restarts)
+        if (const auto other = state.alloc(id);
+            other && id != record.brief.id && records_restarts(state) && restart_time(*other) == 0 &&
+            turn.settles_at + group.shutdown_delay() > mono && is_serving(state, *other) &&
+            count_restarts(*other->alloc) <= turn.restarts)
             about_to_restart.insert(id);
     // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
     StopBudget budget(state, job, group,

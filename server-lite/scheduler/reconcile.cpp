@@ -373,7 +373,7 @@ class Reconciler {
 
     // Stops the indexes that a lower count removes. After a failed update, stop_excess() chooses instead, so
     // that working allocations stay. A service's allocation that already had too high an index fills in for a
-    // free one.
+    // free one, unless it is a surplus canary.
     void stop_beyond_count(Group& of) {
         Sorted& s = of.sorted;
         if (fallback_.applies(of.group)) return;
@@ -382,7 +382,8 @@ class Reconciler {
                 const auto& record = entry.second;
                 const int64_t index = model::alloc_index(record->brief.name);
                 if (index < of.count ||
-                    (!batch_ && index >= model::find_group(*record->job, of.group.name())->count()))
+                    (!batch_ && index >= model::find_group(*record->job, of.group.name())->count() &&
+                     !rollout_.placed_as_canary(*record)))
                     return false;
                 stop(record, model::STOP_NOT_NEEDED, set == &s.lost);
                 return true;

@@ -123,6 +123,11 @@ bool Rollout::promoted(const std::string& group) const {
     return part && part->promoted();
 }
 
+bool Rollout::placed_as_canary(const AllocRecord& record) const {
+    const auto* part = part_of(record.alloc->task_group());
+    return part && std::ranges::count(part->placed_canaries(), record.brief.id) > 0;
+}
+
 bool Rollout::all_allocs_unhealthy(const model::TaskGroup& group) const {
     const auto* part = part_of(group.name());
     return part && !held() && part->unhealthy_allocs() > 0 && part->healthy_allocs() == 0;

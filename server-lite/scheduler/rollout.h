@@ -54,6 +54,7 @@ class Rollout {
     // The group's highest count in the job versions that its allocations, other than canaries, belong to.
     int64_t previous_count(const model::TaskGroup& group, const AllocSet& allocs) const;
     bool promoted(const std::string& group) const;  // its canaries, in a deployment that goes on
+    bool placed_as_canary(const AllocRecord& record) const;
     // Returns true if the running deployment has had unhealthy allocations of the group, and no healthy one.
     bool all_allocs_unhealthy(const model::TaskGroup& group) const;
     // Returns true if the update may replace the allocation now. Otherwise calls defer().

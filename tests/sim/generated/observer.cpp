@@ -102,13 +102,17 @@ void Observer::check_priority(const State& state, const AllocRecord& placed) {
         state.restored != last_->restored)
         return;
     // A stopping predecessor's quota is not free, but its replacement may share it.
-    if (const auto previous = last_->alloc(placed.alloc->previous_allocation());
-        previous && !previous->brief.client_terminal && !eval->quota_limit_reached().empty())
-        return;
+    const auto previous = last_->alloc(placed.alloc->previous_allocation());
+    const bool shares_quota = previous && !previous->brief.client_terminal;
+    if (shares_quota && !eval->quota_limit_reached().empty()) return;
+    const auto awaits_quota = [](const EvalPtr& one) {
+        return one->status() == model::kEvalStatusBlocked && !one->quota_limit_reached().empty();
+    };
     state.jobs.each([&](std::string_view, const JobPtr& rival) {
         const int64_t needed = plain_service_memory(*rival);
         if (rival->priority() <= placed.job->priority() || needed == 0 || needed > memory ||
-            !has_eval(*last_, *rival, model::kEvalStatusBlocked))
+            !has_eval(*last_, *rival, model::kEvalStatusBlocked) ||
+            (shares_quota && std::ranges::any_of(state.job_evals("default", rival->id()), awaits_quota)))
             return;
         cluster_.ledger.check("freed capacity goes by priority",
                               !has_eval(state, *rival, model::kEvalStatusBlocked),
