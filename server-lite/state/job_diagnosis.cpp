@@ -88,6 +88,8 @@ Diagnosis diagnose_placement(const State& state, const model::Job& job) {
     EvalPtr latest;
     bool blocked = model::runs_on_every_node(job.type());  // these need no blocked evaluation
     for (const auto& eval : state.job_evals(job.namespace_(), job.id())) {
+        // An evaluation is cancelled after the one that supersedes it is stored.
+        if (eval->status() == model::kEvalStatusCancelled) continue;
         blocked = blocked || eval->status() == model::kEvalStatusBlocked;
         if (!eval->failed_tg_allocs().empty() && (!latest || eval->modify_index() > latest->modify_index()))
             latest = eval;
@@ -153,7 +155,7 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
 
 std::string placement_obstacles(const model::AllocationMetric& metric) {
     if (!metric.shortages().empty() && metric.shortages(0).what() == kRestoreShortage)
-        return "waiting for the nodes that are missing since the restore";
+        return fmt::format("waiting since the restore for {}", fmt::join(metric.shortages(0).found(), ", "));
     std::vector<std::string> reasons;
     for (const auto& limit : metric.quota_exhausted()) reasons.push_back("quota limit reached: " + limit);
     for (const auto& [dimension, nodes] : metric.dimension_exhausted())

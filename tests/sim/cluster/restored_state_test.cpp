@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a restore does to volume claims, access and the log's identity.
+#include "proto/cluster/health.pb.h"
 #include "proto/cluster/volumes.pb.h"
 #include "server-lite/state/log_identity.h"
 #include "tests/sim/cluster/restore_fixture.h"
@@ -10,7 +11,7 @@ namespace {
 // The bits of the parameter select a history.
 class RestoredClaims : public RestoreRules, public ::testing::WithParamInterface<unsigned> {
  protected:
-    enum Choice : uint8_t { NewServers, SavedVolume, UpdatedJob, Stopped };
+    enum Choice : uint8_t { NewServers, SavedVolume, UpdatedJob, Stopped, LateNode, UnsavedNode };
     static bool with(Choice choice) { return (GetParam() >> choice) % 2 == 1; }
 
     void add_volume(const model::Node& node) {
@@ -37,6 +38,36 @@ class RestoredClaims : public RestoreRules, public ::testing::WithParamInterface
         set_status(a_, "complete");
         set_status(b_, "running");
     }
+    void save_and_move_volume() {
+        auto& wanted = (*web_.mutable_task_groups(0)->mutable_volumes())["data"];
+        wanted.set_name("data");
+        wanted.set_type("host");
+        wanted.set_source("data");
+        wanted.set_sticky(true);
+        add_volume(a_);
+        submit(web_);
+        set_status(a_, "running");
+        if (!with(UnsavedNode)) connect(b_);
+        const bool saves_volume = with(SavedVolume) && !with(UnsavedNode);
+        if (saves_volume) add_volume(b_);
+        ASSERT_EQ(claimed_nodes(), "a");
+        saved_ = current();
+
+        if (with(UnsavedNode)) connect(b_);
+        if (!saves_volume) add_volume(b_);
+        if (with(UpdatedJob)) {
+            set_release(web_, "2");
+            submit(web_);
+            set_status(a_, "running");
+        }
+        move_to_b();
+        ASSERT_EQ(claimed_nodes(), "b");
+        if (with(Stopped)) {
+            web_.set_stop(true);
+            submit(web_);
+            set_status(b_, "complete");
+        }
+    }
     std::string claimed_nodes() const {
         std::string names;
         current()->volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
@@ -48,36 +79,15 @@ class RestoredClaims : public RestoreRules, public ::testing::WithParamInterface
 };
 
 TEST_P(RestoredClaims, AJobKeepsTheVolumeThatItUsedLast) {
-    auto& wanted = (*web_.mutable_task_groups(0)->mutable_volumes())["data"];
-    wanted.set_name("data");
-    wanted.set_type("host");
-    wanted.set_source("data");
-    wanted.set_sticky(true);
-    add_volume(a_);
-    submit(web_);
-    set_status(a_, "running");
-    connect(b_);
-    if (with(SavedVolume)) add_volume(b_);
-    ASSERT_EQ(claimed_nodes(), "a");
-    saved_ = current();
-
-    if (!with(SavedVolume)) add_volume(b_);
-    if (with(UpdatedJob)) {
-        set_release(web_, "2");
-        submit(web_);
-        set_status(a_, "running");
-    }
-    move_to_b();
-    ASSERT_EQ(claimed_nodes(), "b");
-    if (with(Stopped)) {
-        web_.set_stop(true);
-        submit(web_);
-        set_status(b_, "complete");
-    }
-
+    save_and_move_volume();
     if (with(NewServers)) {
         lose_servers_and_restore();
         come_back(a_);
+        if (with(LateNode)) {
+            if (waits_for_nodes(*current())) finish_wait();
+            send<cluster::WriteMeta>("Cluster.GarbageCollect", cluster::StatusRequest());
+        }
+        EXPECT_EQ(live(), "");
         come_back(b_);
     } else {
         restore();
@@ -86,7 +96,28 @@ TEST_P(RestoredClaims, AJobKeepsTheVolumeThatItUsedLast) {
     EXPECT_EQ(live().find("on a"), std::string::npos) << live();
 }
 
-INSTANTIATE_TEST_SUITE_P(Histories, RestoredClaims, ::testing::Range(0U, 16U));
+INSTANTIATE_TEST_SUITE_P(Histories, RestoredClaims, ::testing::Range(0U, 64U));
+
+class OutdatedVolume : public RestoredClaims {};
+
+TEST_P(OutdatedVolume, IsUsedOnlyOnRequest) {
+    save_and_move_volume();
+    lose_servers_and_restore();
+    come_back(a_);
+    if (waits_for_nodes(*current())) finish_wait();
+    EXPECT_EQ(live(), "");
+    const auto health =
+        servers_->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems", cluster::ListRequest());
+    EXPECT_NE(health.value().DebugString().find("drover job eval"), std::string::npos)
+        << health->DebugString();
+
+    cluster::JobEvaluateRequest request;
+    request.set_job_id("web");
+    send<cluster::JobRegisterResponse>("Job.Evaluate", request);
+    EXPECT_EQ(live(), "pending on a;");
+}
+
+INSTANTIATE_TEST_SUITE_P(Histories, OutdatedVolume, ::testing::Range(0U, 64U, 4U));
 
 TEST_F(RestoreRules, ThePreviewListsReturningTokensAndLoweredIsolation) {
     State saved = *current(), now = *current();
