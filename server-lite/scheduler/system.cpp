@@ -248,10 +248,12 @@ bool has_finished(const Work& work, const RunResults& results, const model::Task
 // A failure frees capacity, which wakes the job's blocked evaluation. That one waits for other nodes. If it
 // replaced the failed allocation, a broken job would crash in a loop without any delay.
 bool failed_while_blocked(const Work& work, const AllocPtr& previous) {
-    return previous && work.eval.triggered_by() == model::kTriggerQueuedAllocs &&
+    return previous &&
+           (work.eval.triggered_by() == model::kTriggerQueuedAllocs ||
+            work.eval.triggered_by() == model::kTriggerMaxPlans) &&
            !previous->brief.server_terminal && previous->brief.end_cause == model::END_FAILED &&
            previous->brief.modify_index > work.eval.create_index() &&
-           work.job->job_modify_index() <= work.eval.create_index();
+           work.job->job_modify_index() <= std::max(work.eval.create_index(), previous->brief.create_index);
 }
 
 // True when nothing is left to do for the group. Adds what is to be updated where it is.

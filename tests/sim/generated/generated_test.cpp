@@ -27,6 +27,8 @@ class GeneratedScenarios : public ::testing::Test {
     GeneratedScenarios() { log::set_level(log::Level::Off); }
 
     static void report_failure(uint64_t seed, const std::string& violation) {
+        fmt::print(stderr, "shrinking seed {}: {}\n{}", seed, violation,
+                   format_scenario(generate_scenario(seed)));  // can take minutes
         Coverage unused;
         const auto small = shrink(generate_scenario(seed), [&](const Scenario& candidate) {
             return invariant_of(run_scenario(candidate, unused).violation) == invariant_of(violation);
