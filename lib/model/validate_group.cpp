@@ -94,7 +94,8 @@ Findings check_reschedule(const ReschedulePolicy& policy) {
         sound = false;
     };
     if (policy.attempts() > 0 && policy.unlimited())
-        refuse("reschedule has {} attempts and unlimited = true: set only one of them", policy.attempts());
+        refuse("reschedule has {} attempts and unlimited = true: set attempts = 0 or unlimited = false",
+               policy.attempts());
     if (policy.delay() < 5 * kSecond)
         refuse("reschedule delay {} is too short: expected at least 5s", format_duration(policy.delay()));
     if (!one_of(policy.delay_function(), {"constant", "exponential", "fibonacci"}))

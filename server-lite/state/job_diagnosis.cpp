@@ -8,6 +8,7 @@
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/job_health.h"
+#include "server-lite/state/node_pools.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/state/runs.h"
 
@@ -84,6 +85,21 @@ Diagnosis diagnose_evaluation(const model::Evaluation& eval) {
     return {Diagnosis::Cause::Placement, summary_line(join(groups, ". ")), eval.create_time()};
 }
 
+// The scheduler does not look at such nodes, although they may be the only ones that meet the constraints.
+std::string ineligible_nodes_note(const State& state, const model::Job& job, const model::Evaluation& eval) {
+    const auto all_excluded = [](const auto& group) {
+        return group.second.nodes_filtered() > 0 && group.second.nodes_exhausted() == 0;
+    };
+    if (std::ranges::none_of(eval.failed_tg_allocs(), all_excluded)) return "";
+    int64_t count = 0;
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        count += in_pool(job, *node) && node->status() == model::kNodeStatusReady && !node_ready(*node);
+    });
+    return count == 0 ? ""
+                      : fmt::format(". {} other {} draining or ineligible; see `drover node status`", count,
+                                    count == 1 ? "node is" : "nodes are");
+}
+
 Diagnosis diagnose_placement(const State& state, const model::Job& job) {
     EvalPtr latest;
     bool blocked = model::runs_on_every_node(job.type());  // these need no blocked evaluation
@@ -96,7 +112,9 @@ Diagnosis diagnose_placement(const State& state, const model::Job& job) {
     }
     if (!blocked) return {};
     if (!latest) return {Diagnosis::Cause::Placement, "Waiting for capacity", job.submit_time()};
-    return diagnose_evaluation(*latest);
+    auto diagnosis = diagnose_evaluation(*latest);
+    diagnosis.description += ineligible_nodes_note(state, job, *latest);
+    return diagnosis;
 }
 
 Diagnosis diagnose_checks(const State& state, const model::Job& job) {

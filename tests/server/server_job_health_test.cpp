@@ -68,6 +68,23 @@ TEST_F(JobHealthTest, BlockedJobNamesItsUnhealthyDriver) {
                 ::testing::HasSubstr("1 node excluded by unhealthy driver " + driver));
 }
 
+TEST_F(JobHealthTest, BlockedJobCountsIneligibleNodes) {
+    FakeClient other(server_->port());
+    ASSERT_TRUE(other.register_node());
+    NodeUpdateEligibilityRequest request;
+    request.set_node_id(other.node.id());
+    request.set_eligibility("ineligible");
+    ask<NodeUpdateResponse>(server_->port(), "Node.UpdateEligibility", request);
+    auto job = service_job("db", 1);
+    auto& pinned = *job.add_constraints();
+    pinned.set_l_target("${node.unique.id}");
+    pinned.set_operand("=");
+    pinned.set_r_target(other.node.id());
+    run(*server_, job);
+    EXPECT_THAT(list().jobs(0).health().description(),
+                ::testing::HasSubstr("1 other node is draining or ineligible"));
+}
+
 TEST_F(JobHealthTest, FailingCheckIsDescribedInPlainText) {
     const auto allocs = submit(service_job("web", 1));
     ASSERT_TRUE(client_.report_healthy(allocs));

@@ -31,6 +31,10 @@ model::Run current_run(const State& state, const model::Job& job, bool details, 
     if (!record) return run;
     // The record stands, even if the job is being evaluated or has lost allocations to garbage collection.
     auto recorded = *record;
+    // A restore brings back collected allocations without the times at which they ended.
+    for (auto& index : *run.mutable_indexes())
+        if (record->finish_time() != 0)
+            index.set_finish_time(std::min(index.finish_time(), record->finish_time()));
     const auto agrees = [&](const auto& count) {
         const auto live = run.counts().find(count.first);
         return live != run.counts().end() && live->second == count.second;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a restore does to volume claims, access and the log's identity.
 #include "proto/cluster/health.pb.h"
+#include "proto/cluster/runs.pb.h"
 #include "proto/cluster/volumes.pb.h"
 #include "server-lite/state/log_identity.h"
 #include "tests/sim/cluster/restore_fixture.h"
@@ -137,6 +138,24 @@ TEST_F(RestoreRules, ThePreviewListsReturningTokensAndLoweredIsolation) {
     EXPECT_EQ(listed.effects(0).detail(), "from restricted to privileged");
     EXPECT_EQ(listed.effects(1).detail(), "management token \"admin\" is valid again");
     EXPECT_EQ(preview_effects(saved, now, world_.unix_now()).total(), 0);
+}
+
+TEST_F(RestoreRules, CollectedWorkDoesNotEndAtTheRestore) {
+    web_.set_type("batch");
+    web_.mutable_task_groups(0)->clear_update();
+    submit(web_);
+    set_status(a_, "running");
+    saved_ = current();
+    set_status(a_, "complete");
+    const int64_t ended = world_.unix_now();
+    send<cluster::WriteMeta>("Cluster.GarbageCollect", cluster::StatusRequest());
+    restore();
+    cluster::RunGetRequest request;
+    request.set_job_id("web");
+    const auto run = servers_->call_sync<cluster::RunGetResponse>("Runs.Get", request).value().run();
+    EXPECT_EQ(run.status(), "succeeded");
+    EXPECT_LE(run.finish_time(), ended);
+    EXPECT_EQ(run.indexes().at(0).finish_time(), run.finish_time());
 }
 
 TEST_F(RestoreRules, ClientsFollowOnlyLaterRestores) {
