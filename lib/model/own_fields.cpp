@@ -37,15 +37,32 @@ class OwnFieldKeeper {
         const std::unique_ptr<Message> copy(stored.New());
         copy->CopyFrom(stored);
         reflection.SwapFields(copy.get(), &update, lacking);
-        for (const Field* field : lacking) {
-            const std::string& written = field->options().GetExtension(hcl).name();
-            kept.insert(written.empty() ? field->name() : written);
+        for (const Field* field : lacking) found.kept.insert(name_of(*field));
+    }
+
+    OwnFields found;
+
+ private:
+    static std::string name_of(const Field& field) {
+        const std::string& written = field.options().GetExtension(hcl).name();
+        return written.empty() ? field.name() : written;
+    }
+
+    void note_removed(const Message& block) {
+        const auto& reflection = *block.GetReflection();
+        std::vector<const Field*> fields;
+        reflection.ListFields(block, &fields);
+        for (const Field* field : fields) {
+            if (field->options().GetExtension(not_in_nomad))
+                found.removed.insert(name_of(*field));
+            else if (field->message_type() != nullptr && !field->is_repeated())
+                note_removed(reflection.GetMessage(block, field));
+            else if (field->message_type() != nullptr && !field->is_map())
+                for (int i = 0; i < reflection.FieldSize(block, field); ++i)
+                    note_removed(reflection.GetRepeatedMessage(block, field, i));
         }
     }
 
-    std::set<std::string> kept;
-
- private:
     static std::string label_of(const Message& block) {
         for (const char* name : {"name", "region", "dest_path"})
             if (const Field* field = block.GetDescriptor()->FindFieldByName(name);
@@ -62,11 +79,15 @@ class OwnFieldKeeper {
             const Message& block = reflection.GetRepeatedMessage(stored, field, i);
             unmatched.emplace(label_of(block), &block);
         }
+        bool adds_block = false;
         for (int i = 0; i < reflection.FieldSize(update, field); ++i) {
             Message& block = *reflection.MutableRepeatedMessage(&update, field, i);
             const auto [first, end] = unmatched.equal_range(label_of(block));
+            adds_block |= first == end;
             if (first != end) merge(*unmatched.extract(first).mapped(), block);
         }
+        if (adds_block)
+            for (const auto& [label, block] : unmatched) note_removed(*block);
     }
 
     const std::set<std::string>& cleared_;
@@ -74,12 +95,11 @@ class OwnFieldKeeper {
 
 }  // namespace
 
-std::set<std::string> keep_own_fields(const google::protobuf::Message& stored,
-                                      google::protobuf::Message& update,
-                                      const std::set<std::string>& cleared) {
+OwnFields keep_own_fields(const google::protobuf::Message& stored, google::protobuf::Message& update,
+                          const std::set<std::string>& cleared) {
     OwnFieldKeeper keeper(cleared);
     keeper.merge(stored, update);
-    return std::move(keeper.kept);
+    return std::move(keeper.found);
 }
 
 }  // namespace drover::model

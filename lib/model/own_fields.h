@@ -10,11 +10,15 @@ class Message;
 
 namespace drover::model {
 
-// Copies those that `update` lacks from `stored`, unless their JSON key is in `cleared`, and returns their
-// names. Repeated blocks correspond by their name or label. A block that `update` removes takes its settings
-// with it.
-std::set<std::string> keep_own_fields(const google::protobuf::Message& stored,
-                                      google::protobuf::Message& update,
-                                      const std::set<std::string>& cleared);
+// Names of settings.
+struct OwnFields {
+    std::set<std::string> kept;
+    std::set<std::string> removed;  // with a block that may only have been renamed
+};
+
+// Copies those that `update` lacks from `stored`, unless their JSON key is in `cleared`. Repeated blocks
+// correspond by their name or label. A block that `update` removes takes its settings with it.
+OwnFields keep_own_fields(const google::protobuf::Message& stored, google::protobuf::Message& update,
+                          const std::set<std::string>& cleared);
 
 }  // namespace drover::model

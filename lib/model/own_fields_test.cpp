@@ -22,7 +22,8 @@ TEST(OwnFields, AreKeptInTheBlockOfTheSameName) {
     Job expected = update;
     expected.mutable_task_groups(0)->set_max_concurrent(2);
     expected.mutable_task_groups(2)->set_requeue(false);
-    const auto kept = keep_own_fields(stored, update, {"MaxRunDuration"});
+    const auto [kept, removed] = keep_own_fields(stored, update, {"MaxRunDuration"});
+    EXPECT_EQ(removed, std::set<std::string>{"gang"});
     EXPECT_EQ(join({kept.begin(), kept.end()}, " "), "max_concurrent requeue");
     EXPECT_EQ(update.DebugString(), expected.DebugString());
 }

@@ -4,7 +4,6 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "model/canonicalize.h"
-#include "model/own_fields.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/cluster/namespaces.pb.h"
@@ -48,8 +47,8 @@ void merge_write_as(MergedWrite& write, Object* (Request::*object)(), Find find)
     const auto merged = std::make_shared<Request>(sent);
     if constexpr (std::is_same_v<Object, model::Job>) align_with_stored(*stored, *merged->mutable_job());
     const auto& cleared = sent.write().nomad_client().cleared_keys();
-    write.kept = model::keep_own_fields(*stored, *(*merged.*object)(), {cleared.begin(), cleared.end()});
-    if (!write.kept.empty()) write.request = merged;
+    write.fields = model::keep_own_fields(*stored, *(*merged.*object)(), {cleared.begin(), cleared.end()});
+    if (!write.fields.kept.empty()) write.request = merged;
 }
 
 }  // namespace
@@ -72,27 +71,34 @@ MergedWrite merge_nomad_write(const State& state, std::shared_ptr<const google::
     return write;
 }
 
-void report_kept_fields(const std::set<std::string>& kept,
-                        Result<std::unique_ptr<google::protobuf::Message>>& result) {
-    if (kept.empty()) return;
-    const std::string names = join({kept.begin(), kept.end()}, ", ");
-    const std::string note = fmt::format(
-        "Kept the settings that Nomad's client does not know: {}. To change or remove them, use drover's "
-        "CLI.",
-        names);
+void report_own_fields(const model::OwnFields& fields,
+                       Result<std::unique_ptr<google::protobuf::Message>>& result) {
+    std::vector<std::string> notes;
+    if (!fields.kept.empty())
+        notes.push_back(
+            fmt::format("Kept the settings that Nomad's client does not know: {}. To change or remove them, "
+                        "use drover's CLI.",
+                        fmt::join(fields.kept, ", ")));
+    if (!fields.removed.empty())
+        notes.push_back(
+            fmt::format("A renamed or replaced block loses the settings that Nomad's client does not know: "
+                        "{}. To keep them, use drover's CLI.",
+                        fmt::join(fields.removed, ", ")));
+    if (notes.empty()) return;
     if (!result) {
         // Callers compare the text of the other errors.
         if (const Code code = result.error().code(); code == Code::InvalidArgument || code == Code::Unknown)
-            result = make_error(code, "{}\n{}", trim(result.error().message()), note);
+            result = make_error(code, "{}\n{}", trim(result.error().message()), join(notes, "\n"));
         return;
     }
     auto& response = **result;
     const auto* field = response.GetDescriptor()->FindFieldByName("warnings");
     if (field == nullptr)
-        return log::warn("server", "kept settings that Nomad's client does not know", {{"settings", names}});
+        return log::warn("server", "a write lacks settings that Nomad's client does not know",
+                         {{"result", join(notes, " ")}});
     std::string warnings = response.GetReflection()->GetString(response, field);
     if (!warnings.empty()) warnings += "\n\n";
-    response.GetReflection()->SetString(&response, field, warnings + model::format_warnings({note}));
+    response.GetReflection()->SetString(&response, field, warnings + model::format_warnings(notes));
 }
 
 }  // namespace drover::server

@@ -254,7 +254,7 @@ void RpcRouter::serve(const CallPtr& rpc) {
     const auto admit = [&]() -> Status {
         DROVER_CHECK(authorize(*rpc, *rpc->request));  // first, because merging is costly
         merged = merge_nomad_write(*replica_.store.snapshot(), rpc->request);
-        return merged.kept.empty() ? Status() : authorize(*rpc, *merged.request);
+        return merged.fields.kept.empty() ? Status() : authorize(*rpc, *merged.request);
     };
     if (auto allowed = contain("authorization", admit); !allowed)
         return rpc->done(std::move(allowed).error());
@@ -266,8 +266,8 @@ void RpcRouter::serve(const CallPtr& rpc) {
     const uint64_t id = rpc->blocks ? add_blocked(rpc, attempt) : 0;
     endpoints_->call(
         rpc->method, merged.request,
-        [this, rpc, id, kept = merged.kept](Result<std::unique_ptr<Message>> result) {
-            report_kept_fields(kept, result);
+        [this, rpc, id, fields = merged.fields](Result<std::unique_ptr<Message>> result) {
+            report_own_fields(fields, result);
             if (id != 0 && !remove_blocked(id) && !result && result.error().code() == Code::Cancelled)
                 return interrupted(rpc);
             on_local_result(rpc, std::move(result));
