@@ -62,7 +62,8 @@ void Cluster::add_client(const Step& settings) {
     capability.set_attachment_mode("file-system");
     clients.emplace_back(world, *servers, ledger, node, 50 * kMillisecond + settings.number("late") * kSecond)
         .boot();
-    world.run_for(kSecond);
+    const auto is_ready = [&] { return state()->node(node.id()) && node_ready(*state()->node(node.id())); };
+    for (int seconds = 0; seconds < 30 && !is_ready(); ++seconds) world.run_for(kSecond);
     EXPECT_TRUE(call("Volumes.Register", request));
     cluster::VolumeWorkRequest work;
     work.set_node_id(node.id());
