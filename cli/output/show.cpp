@@ -184,7 +184,10 @@ std::string metrics_text(const model::AllocationMetric& metrics, bool scores, st
     auto sorted = [](const auto& map) { return std::map<std::string, int64_t>(map.begin(), map.end()); };
     // A group that has room itself and waits for its gang was not looked at.
     const bool for_gang = metrics.shortages_size() == 1 && metrics.shortages(0).what().starts_with("gang ");
-    if (metrics.nodes_evaluated() == 0 && !for_gang) line("No nodes were eligible for evaluation");
+    const bool for_restore =
+        metrics.shortages_size() == 1 && metrics.shortages(0).what() == "snapshot restore";
+    if (metrics.nodes_evaluated() == 0 && !for_gang && !for_restore)
+        line("No nodes were eligible for evaluation");
     for (const auto& [datacenter, count] : sorted(metrics.nodes_available()))
         if (count == 0) line(fmt::format("No nodes are available in datacenter {}", quoted(datacenter)));
     for (const auto& [name, count] : sorted(metrics.class_filtered()))

@@ -208,13 +208,20 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
 
 // The node stops `seen`. Its predecessors must be replaced now, even if their own nodes never report.
 void AllocMerger::end_predecessors(const model::Job& job, const model::Allocation& seen) {
-    if (model::runs_to_completion(job.type())) return;  // they may have finished
+    const bool has_claim =
+        stores_results(w_.state()) && seen.create_index() < w_.state().restored &&
+        std::ranges::any_of(seen.volumes(), [](const auto& volume) { return volume.second.sticky(); });
+    const bool may_have_finished = model::runs_to_completion(job.type());
+    if (may_have_finished && !has_claim) return;
     for (const auto& id : slot_of(job, seen)) {
         const auto record = w_.state().alloc(id);
         const auto node = w_.state().node(record->brief.node_id);
         const bool missing = node && node->restore().awaited() && node->id() != seen.node_id();
-        if (record->brief.create_index < seen.create_index() && (missing || record->brief.client_terminal))
+        if (record->brief.create_index >= seen.create_index()) continue;
+        if (!may_have_finished && (missing || record->brief.client_terminal))
             stop(record, model::STOP_REPLACED_SINCE_SNAPSHOT, model::kAllocClientComplete);
+        else if (has_claim && !record->brief.terminal() && record->brief.node_id != seen.node_id())
+            stop(record, model::STOP_REPLACED_SINCE_SNAPSHOT);  // it writes to an abandoned volume
     }
 }
 

@@ -9,6 +9,7 @@
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/job_waits.h"
+#include "server-lite/state/restore.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -50,7 +51,7 @@ std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
 std::string lasting_obstacle(const State& state, const model::Job& job, int64_t now) {
     const auto evals = state.job_evals(job.namespace_(), job.id());
     const auto blocked = std::ranges::find(evals, model::kEvalStatusBlocked, &model::Evaluation::status);
-    if (blocked == evals.end()) return "";
+    if (blocked == evals.end() || waits_for_nodes(state)) return "";
     const model::QueueContext alone;
     const auto reason = queue_reason(
         **blocked,

@@ -66,11 +66,12 @@ void report_restore_wait(Work& work, const RestoreWait& wait) {
             auto& shortage = *metric.add_shortages();
             shortage.set_what(std::string(kRestoreShortage));
             shortage.add_found(
-                waits_for_nodes(work.state)
-                    ? "missing nodes that may have run this work; see `drover operator snapshot status`"
-                    : fmt::format("a node that may have newer data for the sticky volume; to start on the "
-                                  "snapshot's volume instead, run `drover job eval -namespace {} {}`",
-                                  work.job->namespace_(), work.job->id()));
+                volume_may_be_outdated(work, wish)
+                    ? fmt::format("a node that may have newer data for the sticky volume. Bring all nodes "
+                                  "back, also those that joined after the snapshot. To give up such data, "
+                                  "end the wait for nodes, and run `drover job eval -namespace {} {}`",
+                                  work.job->namespace_(), work.job->id())
+                    : "missing nodes that may have run this work; see `drover operator snapshot status`");
         }
         add_failure(work, wish.group->name(), std::move(metric));
     }

@@ -48,6 +48,16 @@ std::string failure_text(const model::TaskEvent& event) {
     return event.message().empty() ? text : fmt::format("{} ({})", text, event.message());
 }
 
+// Returns true if the allocation was stopped during a crash loop, before its deployment found it healthy.
+bool stopped_while_crashing(const AllocRecord& record) {
+    if (record.brief.deployment_id.empty() || record.brief.healthy.value_or(false) ||
+        record.brief.client_status != model::kAllocClientComplete)
+        return false;
+    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
+    return std::ranges::any_of(alloc.task_states(),
+                               [](const auto& task) { return failure_event(task.second) != nullptr; });
+}
+
 // Diagnoses the most recently modified allocation of a job that `matches`.
 Diagnosis diagnose_latest(const State& state, const std::string& key,
                           const std::function<bool(const AllocRecord&)>& matches) {
@@ -217,8 +227,9 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
                                         alloc.node_name());
     else if (!alloc.client_description().empty())
         found.description += ": " + alloc.client_description();
+    const bool crashed = stopped_while_crashing(record);
     for (const auto& [name, task] : alloc.task_states()) {
-        const auto* event = task.failed() || awaits_restart(task) ? failure_event(task) : nullptr;
+        const auto* event = task.failed() || crashed || awaits_restart(task) ? failure_event(task) : nullptr;
         // The name breaks ties, because the order of a map differs between servers.
         if (!event ||
             (!found.task.empty() && std::pair(event->time(), name) > std::pair(found.time, found.task)))
@@ -226,7 +237,8 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
         found.task = name;
         found.time = event->time();
         found.description = fmt::format("Task \"{}\" {}", name, failure_text(*event));
-        if (!task.failed()) found.description += fmt::format("; restart {} is pending", task.restarts());
+        if (!task.failed() && !crashed)
+            found.description += fmt::format("; restart {} is pending", task.restarts());
     }
     found.description = summary_line(found.description);
     return found;
@@ -244,7 +256,8 @@ Diagnosis diagnose_deployment(const State& state, const model::Deployment& deplo
     auto found = diagnose_latest(state, job_key(deployment.namespace_(), deployment.job_id()),
                                  [&](const AllocRecord& record) {
                                      return record.brief.deployment_id == deployment.id() &&
-                                            record.brief.client_status == model::kAllocClientFailed;
+                                            (record.brief.client_status == model::kAllocClientFailed ||
+                                             stopped_while_crashing(record));
                                  });
     for (const auto& eval : state.job_evals(deployment.namespace_(), deployment.job_id()))
         if (found.description.empty() && eval->deployment_id() == deployment.id() &&

@@ -206,6 +206,30 @@ TEST_F(JobHealthTest, FailedCanaryIsAProblemThoughTheOldVersionRuns) {
     EXPECT_THAT(only_wait(), ::testing::HasSubstr("Version 1 failed, so new allocations run version 0"));
 }
 
+TEST_F(JobHealthTest, FailedDeploymentNamesTheCrashOfAStoppedCanary) {
+    auto job = service_job("web", 1);
+    job.mutable_task_groups(0)->mutable_update()->set_canary(1);
+    ASSERT_TRUE(client_.report_healthy(submit(job)));
+    const auto canary = submit(job, 1).front();
+    DeploymentFailRequest fail;
+    fail.set_deployment_id(canary.deployment_id());
+    ASSERT_TRUE(call_rpc<DeploymentUpdateResponse>(server_->port(), "Rollouts.Fail", fail));
+    NodeUpdateAllocsRequest request;
+    request.set_node_id(client_.node.id());
+    request.set_secret_id(client_.node.secret_id());
+    auto& update = *request.add_allocs();
+    update.set_id(canary.id());
+    update.set_client_status("complete");
+    auto& task = (*update.mutable_task_states())[job.task_groups(0).tasks(0).name()];
+    task.set_state("dead");
+    task.add_events()->set_type("Terminated");
+    task.mutable_events(0)->set_exit_code(4);
+    task.add_events()->set_type("Restarting");
+    task.mutable_events(1)->set_start_delay(kSecond);
+    ASSERT_TRUE(call_rpc<NodeUpdateAllocsResponse>(server_->port(), "Node.UpdateAllocs", request));
+    EXPECT_THAT(only_wait(), ::testing::HasSubstr("exited with code 4"));
+}
+
 TEST_F(JobHealthTest, PausedDeploymentIsAProblem) {
     auto job = service_job("web", 1);
     job.mutable_task_groups(0)->mutable_update()->set_canary(1);

@@ -6,6 +6,7 @@
 #include "model/clock_skew.h"
 #include "model/isolation.h"
 #include "model/status.h"
+#include "proto/raft/snapshot.pb.h"
 #include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/endpoints/health/plugin_problems.h"
 #include "server-lite/keyring/key_exchange.h"
@@ -111,6 +112,27 @@ void add_runtime_problem(const State& state, const model::Node& node, const Prob
                                 found->second));
 }
 
+// Returns the node's sticky volumes that the allocation used last before a restore, and its replica no longer
+// claims.
+std::vector<RowPtr<Volumes>> diverged_volumes(const State& state, const model::Node& node,
+                                              const model::KeptAllocation& kept) {
+    const auto job = kept.replaced() ? nullptr : state.job(kept.namespace_(), kept.job_id());
+    if (!job || !state.last_restore || kept.create_index() >= state.last_restore->lost_before()) return {};
+    const auto is_later = [&](const model::HostVolumeClaim& claim) {
+        return claim.job_id() == job->id() && claim.alloc_name() == kept.name() &&
+               claim.modify_index() > state.restored;
+    };
+    auto volumes = state.volumes.in(Volumes::ByNode, node.id());
+    std::erase_if(volumes, [&](const RowPtr<Volumes>& own) {
+        const auto namesakes = state.volumes.in(Volumes::ByName, pair_key(own->namespace_(), own->name()));
+        return own->namespace_() != job->namespace_() ||
+               std::ranges::none_of(namesakes, [&](const RowPtr<Volumes>& other) {
+                   return other != own && std::ranges::any_of(other->claims(), is_later);
+               });
+    });
+    return volumes;
+}
+
 void add_restore_problems(const State& state, const model::Node& node, const ProblemSubject& subject) {
     if (node.has_drain_strategy() && waits_for_nodes(state))
         subject.add(
@@ -121,6 +143,14 @@ void add_restore_problems(const State& state, const model::Node& node, const Pro
         subject.add("node-missing", kSeverityCritical,
                     "The node has not returned since the restore. Run: drover operator snapshot status",
                     node.status_updated_at() * kSecond);
+    std::set<std::string> diverged;
+    for (const auto& kept : node.restore().kept())
+        for (const auto& volume : diverged_volumes(state, node, kept)) diverged.insert(volume->id());
+    for (const auto& id : diverged)
+        subject.add("volume-diverged", kSeverityWarning,
+                    fmt::format("Volume {:.8} was written after the restored snapshot, but its job now uses "
+                                "another volume. Copy the data that you need, and then delete the volume",
+                                id));
     if (const auto disks = std::ranges::count_if(node.restore().kept(), &model::KeptAllocation::sticky_data))
         subject.add("disk-kept", kSeverityWarning,
                     fmt::format("{} sticky {} not in the restored snapshot, and will be kept for a week. "

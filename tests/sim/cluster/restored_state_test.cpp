@@ -12,7 +12,15 @@ namespace {
 // The bits of the parameter select a history.
 class RestoredClaims : public RestoreRules, public ::testing::WithParamInterface<unsigned> {
  protected:
-    enum Choice : uint8_t { NewServers, SavedVolume, UpdatedJob, Stopped, LateNode, UnsavedNode };
+    enum Choice : uint8_t {
+        NewServers,
+        SavedVolume,
+        UpdatedJob,
+        Stopped,
+        LateNode,
+        UnsavedNode,
+        StillRunsOnA
+    };
     static bool with(Choice choice) { return (GetParam() >> choice) % 2 == 1; }
 
     void add_volume(const model::Node& node) {
@@ -69,6 +77,12 @@ class RestoredClaims : public RestoreRules, public ::testing::WithParamInterface
             set_status(b_, "complete");
         }
     }
+    std::string problems() {
+        return servers_
+            ->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems", cluster::ListRequest())
+            .value()
+            .DebugString();
+    }
     std::string claimed_nodes() const {
         std::string names;
         current()->volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
@@ -83,21 +97,25 @@ TEST_P(RestoredClaims, AJobKeepsTheVolumeThatItUsedLast) {
     save_and_move_volume();
     if (with(NewServers)) {
         lose_servers_and_restore();
+        const auto lost = lost_;
+        if (with(StillRunsOnA)) lost_ = saved_;
         come_back(a_);
+        lost_ = lost;
         if (with(LateNode)) {
             if (waits_for_nodes(*current())) finish_wait();
             send<cluster::WriteMeta>("Cluster.GarbageCollect", cluster::StatusRequest());
         }
-        EXPECT_EQ(live(), "");
+        EXPECT_EQ(live(), with(StillRunsOnA) ? "running on a;" : "");
         come_back(b_);
     } else {
         restore();
     }
     EXPECT_EQ(claimed_nodes(), "b");
     EXPECT_EQ(live().find("on a"), std::string::npos) << live();
+    EXPECT_EQ(problems().find("volume-diverged"), std::string::npos);
 }
 
-INSTANTIATE_TEST_SUITE_P(Histories, RestoredClaims, ::testing::Range(0U, 64U));
+INSTANTIATE_TEST_SUITE_P(Histories, RestoredClaims, ::testing::Range(0U, 128U));
 
 class OutdatedVolume : public RestoredClaims {};
 
@@ -107,15 +125,15 @@ TEST_P(OutdatedVolume, IsUsedOnlyOnRequest) {
     come_back(a_);
     if (waits_for_nodes(*current())) finish_wait();
     EXPECT_EQ(live(), "");
-    const auto health =
-        servers_->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems", cluster::ListRequest());
-    EXPECT_NE(health.value().DebugString().find("drover job eval"), std::string::npos)
-        << health->DebugString();
+    EXPECT_NE(problems().find("drover job eval"), std::string::npos) << problems();
 
     cluster::JobEvaluateRequest request;
     request.set_job_id("web");
     send<cluster::JobRegisterResponse>("Job.Evaluate", request);
     EXPECT_EQ(live(), "pending on a;");
+    come_back(b_);
+    EXPECT_EQ(claimed_nodes(), "a");
+    EXPECT_NE(problems().find("volume-diverged"), std::string::npos) << problems();
 }
 
 INSTANTIATE_TEST_SUITE_P(Histories, OutdatedVolume, ::testing::Range(0U, 64U, 4U));

@@ -25,6 +25,7 @@ const KINDS = {
   'node-silent': 'Node silent',
   'node-missing': 'Node missing',
   'drain-paused': 'Drain paused',
+  'volume-diverged': 'Volume diverged',
   'disk-kept': 'Disk kept',
   'disk-full': 'Disk full',
   'disk-pressure': 'Disk pressure',
