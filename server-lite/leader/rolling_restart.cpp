@@ -16,7 +16,8 @@ namespace {
 
 constexpr int64_t kRequestLapseNs = kMinute;  // a caller that is silent for this long has given up
 constexpr int64_t kRecoveryPollNs = kSecond;
-constexpr int64_t kReportAgeMaxNs = 5 * kSecond;
+constexpr int64_t kProposalNs =
+    100 * kMillisecond;  // from a grant or report until it modifies the allocation
 
 // Returns whether an allocation that is serving now has yet to show that it stays up. If it fails after a
 // restart, the template change need not be the cause.
@@ -24,12 +25,10 @@ bool is_unproven(const model::TaskGroup& group, const AllocRecord& record, int64
     const auto& alloc = *record.alloc;
     if (awaits_restart(record) || is_paused(alloc)) return true;
     if (alloc.deployment_status().canary() && !alloc.deployment_status().healthy()) return true;
-    // Any change of the allocation resets min_uptime(), so the client's clock must agree.
-    const auto is_recent = [&](const auto& task) {
-        return now - task.second.started_at() < kReportAgeMaxNs + settle_time(group);
-    };
-    return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group) &&
-           std::ranges::any_of(alloc.task_states(), is_recent);
+    // Any change of the allocation resets min_uptime(), even the report that it has become healthy.
+    const auto& verdict = alloc.deployment_status();
+    if (verdict.healthy() && alloc.modify_time() - verdict.timestamp() < kProposalNs) return false;
+    return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group);
 }
 
 uint64_t count_restarts(const model::Allocation& alloc) {
@@ -43,7 +42,6 @@ uint64_t count_restarts(const model::Allocation& alloc) {
 bool awaits_restart_report(const AllocRecord& record, const model::TaskGroup& group, int64_t granted,
                            int64_t now) {
     constexpr int64_t kLateReportNs = kMinute;
-    constexpr int64_t kProposalNs = 100 * kMillisecond;  // the grant itself modifies the allocation
     const int64_t age = now - granted;
     return age >= 0 && age - group.shutdown_delay() < kLateReportNs && !record.brief.terminal() &&
            record.brief.create_time < granted && min_uptime(*record.alloc, now) + kProposalNs >= age;
