@@ -10,6 +10,7 @@
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/state/removals.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/run_results.h"
 #include "tls/join_token.h"
 
 namespace drover::server {
@@ -182,6 +183,27 @@ void release_ended_csi_claims(StateWriter& w, const std::string& node_id) {
     });
 }
 
+// A node that was given up can show that its allocation had already left a sticky volume, whose data may thus
+// be outdated.
+void note_abandoned_volumes(StateWriter& w, const model::NodeInventory& inventory) {
+    const auto& state = w.state();
+    if (!stores_results(state) || state.last_restore->lost_before() != state.restored) return;
+    for (const auto& record : state.node_allocs(inventory.node_id())) {
+        const auto& lost = record->brief;
+        const auto is_sticky = [](const auto& volume) { return volume.second.sticky(); };
+        const auto is_wanted = [&](const model::HeldAllocation& held) {
+            return held.alloc().id() == lost.id && !model::server_terminal(held.alloc());
+        };
+        if (lost.stop_reason == model::STOP_NODE_LOST && lost.alloc_modify_index > state.restored &&
+            model::lacks_successor(*record->alloc) &&
+            std::ranges::any_of(record->alloc->volumes(), is_sticky) &&
+            std::ranges::none_of(inventory.allocs(), is_wanted))
+            change_alloc(w, record, [&](model::Allocation& alloc) {
+                mark_stopped(w, alloc, model::STOP_REPLACED_SINCE_SNAPSHOT);
+            });
+    }
+}
+
 void merge_inventory(StateWriter& w, const model::Node& node, const model::NodeInventory& inventory) {
     const auto& state = w.state();
     AllocMerger merger(w, AllocMerger::Source::Node);
@@ -199,6 +221,7 @@ void merge_inventory(StateWriter& w, const model::Node& node, const model::NodeI
             !held_ids.contains(record->brief.id))
             merger.mark_collected(record);
     }
+    note_abandoned_volumes(w, inventory);
     if (node.restore().awaited()) release_ended_csi_claims(w, node.id());
     state.jobs.each([&](std::string_view, const JobPtr& job) {
         const bool wants_node = node.status() != model::kNodeStatusReady &&

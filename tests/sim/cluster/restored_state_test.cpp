@@ -122,6 +122,7 @@ class OutdatedVolume : public RestoredClaims {};
 TEST_P(OutdatedVolume, IsUsedOnlyOnRequest) {
     save_and_move_volume();
     lose_servers_and_restore();
+    if (with(LateNode)) finish_wait();
     come_back(a_);
     if (waits_for_nodes(*current())) finish_wait();
     EXPECT_EQ(live(), "");
