@@ -451,7 +451,9 @@ class Reconciler {
         };
         const auto may_still_run = [&](const AllocPtr& record) {
             const int64_t until = stopped_by_client_at(*record, in_.now);
-            if (until <= in_.now) return false;
+            // Once the node is back, waiting would leave its capacity to lower priorities. The handover
+            // prevents an overlap.
+            if (until <= in_.now || (!batch_ && !is_away(*record->alloc))) return false;
             look_again(record, until, model::kTriggerRetryFailedAlloc);
             ++placed;
             return true;
