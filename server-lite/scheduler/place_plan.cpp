@@ -128,6 +128,10 @@ AllocSet Placer::staying(const model::TaskGroup& group, const std::vector<AllocP
         if (!room(v, *column, *column->usage, record.get()).exhausted.empty()) {
             // Preempted and lost allocations overfill a node until they have stopped. That displaces nobody.
             NodeUsage lasting = *column->usage;
+            if (model::runs_to_completion(job_.type())) {  // nor does capacity that is kept for replicas
+                lasting = state_.usage_of(column->node->id());
+                subtract_usage(lasting, *record->alloc);
+            }
             for (const auto& other : state_.node_allocs(column->node->id()))
                 if (other->brief.server_terminal && holds_resources(*other))
                     subtract_usage(lasting, *other->alloc);
