@@ -50,7 +50,9 @@ def qemu_command(image: Path, disk: Path, tap: str, mac: str, parameters: list[s
     parameters = ["root=/dev/nvme0n1", "rootwait", "console=ttyS0", "panic=-1", "no_timer_check", "mitigations=off",
                   "cryptomgr.notests", "norandmaps",  # with fixed addresses, qemu can reuse the code that it translated
                   *parameters]
-    command = [require_program("qemu-system-x86_64"), "-accel", "tcg", "-smp", "2,sockets=2", "-m", str(MEMORY_MB),
+    # With a thread for each CPU, one can run a stale breakpoint after the kernel has patched itself, which panics it.
+    command = [require_program("qemu-system-x86_64"), "-accel", "tcg,thread=single",
+               "-smp", "2,sockets=2", "-m", str(MEMORY_MB),
                "-cpu", "qemu64,+rdrand", "-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio",
                "-kernel", str(image / "vmlinuz"), "-append", " ".join(parameters),
                # NVMe is built into the kernel, and virtio-blk is not.
