@@ -5,6 +5,7 @@
 #include <future>
 #include <random>
 
+#include "agent/link/known_servers.h"
 #include "agent/link/remote_cluster.h"
 #include "base/files.h"
 #include "base/host_port.h"
@@ -73,7 +74,8 @@ Result<IssuedCredentials> CredentialSources::ask(const std::string& address) con
     endpoint.options.connect_ns = kRenewalConnectNs;
     endpoint.canceller = &canceller_;
     endpoint.timeout_ns = timeout_ns();
-    return request_credentials(endpoint, agent_.config).context(address);
+    const auto lineage = agent_.server ? "" : agent::load_lineage(client_state_dir(agent_.config));
+    return request_credentials(endpoint, agent_.config, "", lineage).context(address);
 }
 
 Result<IssuedCredentials> CredentialSources::ask_own_server() const {

@@ -102,9 +102,10 @@ Result<PreparedEnrollment> prepare_enrollment(const agentconfig::AgentConfig& co
 
 Result<IssuedCredentials> request_credentials(const AgentEndpoint& server,
                                               const agentconfig::AgentConfig& config,
-                                              const std::string& join_token) {
+                                              const std::string& join_token, const std::string& lineage) {
     DROVER_TRY(auto prepared, prepare_enrollment(config));
     prepared.request.set_token(join_token);
+    prepared.request.set_log_lineage(lineage);
     IssuedCredentials issued{{}, std::move(prepared.key_pem)};
     const auto path =
         fmt::format("/v1/cluster/enroll{}", config.server().enabled() ? "?leaderless=true" : "");

@@ -65,7 +65,8 @@ Result<PreparedEnrollment> prepare_enrollment(const agentconfig::AgentConfig& co
 // An enrolled server gets a `stale` response if there is no leader.
 Result<IssuedCredentials> request_credentials(const AgentEndpoint& server,
                                               const agentconfig::AgentConfig& config,
-                                              const std::string& join_token = "");
+                                              const std::string& join_token = "",
+                                              const std::string& lineage = "");
 
 // Writes the files durably, with the owner of their directory. The agent can start and renew after a crash at
 // any point. Safe to call from several processes.

@@ -26,6 +26,14 @@ Status save_servers(const std::string& client_dir, const std::vector<std::string
     return write_file_durable(client_dir + "/servers", join(servers, "\n") + "\n", 0600);
 }
 
+std::string load_lineage(const std::string& client_dir) {
+    std::string lineage =
+        read_file(join_path(client_dir, model::kLineageFile), kLineageBytesMax).value_or("");
+    // gRPC accepts only printable metadata.
+    std::erase_if(lineage, [](char c) { return c <= ' ' || c > '~'; });
+    return lineage;
+}
+
 std::function<void(std::vector<std::string>)> track_servers(const std::string& client_dir,
                                                             RemoteCluster& remote) {
     if (auto known = load_servers(client_dir))
@@ -33,10 +41,7 @@ std::function<void(std::vector<std::string>)> track_servers(const std::string& c
     else
         log::warn("client", "cannot load the saved server addresses", {{"error", known.error().message()}});
     const std::string path = join_path(client_dir, model::kLineageFile);
-    std::string lineage = read_file(path, kLineageBytesMax).value_or("");
-    std::erase_if(lineage,
-                  [](char c) { return c <= ' ' || c > '~'; });  // gRPC accepts only printable metadata
-    remote.track_lineage(std::move(lineage), [path](const std::string& latest) {
+    remote.track_lineage(load_lineage(client_dir), [path](const std::string& latest) {
         return write_file_durable(path, latest + "\n", 0600);
     });
     return [client_dir, &remote](std::vector<std::string> servers) {

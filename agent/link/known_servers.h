@@ -14,6 +14,9 @@ namespace drover::agent {
 Result<std::vector<std::string>> load_servers(const std::string& client_dir);
 Status save_servers(const std::string& client_dir, const std::vector<std::string>& servers);
 
+// See model/lineage.h. Empty if the client has followed no restore.
+std::string load_lineage(const std::string& client_dir);
+
 class RemoteCluster;
 // Gives `remote` the saved servers. Returns a function that saves a new list and passes it to `remote`.
 std::function<void(std::vector<std::string>)> track_servers(const std::string& client_dir,

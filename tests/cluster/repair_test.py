@@ -377,6 +377,7 @@ class FormerServers(TotalLossTest):
         client.add_config(f'client {{ servers = ["{former.rpc_address}"] }}')
         client.launch()
         wait_logged(client, "from before a restore")
+        wait_logged(client, "cannot renew the certificate")
         self.assertEqual((len(self.tasks(SAVED_TASK)), self.tasks(UPDATED_TASK)), (2, []))
 
         first.start()

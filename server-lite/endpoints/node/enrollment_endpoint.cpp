@@ -153,6 +153,7 @@ Result<cluster::Machine> authenticate_machine(const State& state, const cluster:
                                               int64_t now) {
     if (!is_uuid(r.node_id()) || !is_uuid(r.secret_id()))
         return Error(Code::InvalidArgument, "NodeID and SecretID must be UUIDs");
+    DROVER_CHECK(check_lineage(state, r.log_lineage()));
     const auto known = state.machines.get(r.node_id());
     if (r.token().empty()) {
         if (known && has_secret(*known, r.secret_id())) return *known;
