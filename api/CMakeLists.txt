@@ -5,6 +5,7 @@ drover_room(NAME api_client ROOM api PCH FULL DEPS base model ports http LIBS dr
   SRCS
     client/client.cpp
     client/exec_call.cpp
+    client/request_failure.cpp
     exec/exec_frames.cpp
 )
 drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client LIBS drover_beast ZLIB::ZLIB

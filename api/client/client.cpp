@@ -3,6 +3,7 @@
 
 #include <array>
 
+#include "api/client/request_failure.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/client.h"
@@ -43,27 +44,6 @@ Result<Address> parse_address(const std::string& text) {
                           "invalid address '{}': put the user name and password in NOMAD_HTTP_AUTH instead",
                           url.text());
     return Address{url.origin(), ""};
-}
-
-Code code_of_status(int status) {
-    switch (status) {
-        case 400:
-            return Code::InvalidArgument;
-        case 401:
-            return Code::Unauthenticated;
-        case 403:
-            return Code::PermissionDenied;
-        case 404:
-            return Code::NotFound;
-        case 409:
-            return Code::Aborted;
-        case 429:
-            return Code::ResourceExhausted;
-        case 501:
-            return Code::Unimplemented;
-        default:
-            return Code::Internal;
-    }
 }
 
 // "PUT" -> "Put", as Go's net/url names a method in its errors.
@@ -191,8 +171,8 @@ Result<HttpReply> Client::raw(const RawRequest& request, const std::function<boo
                               const std::function<bool(std::string_view)>& on_data) {
     auto reply = state_->exchange(request, on_head, on_data);
     if (reply) return reply;
-    return std::move(reply.error())
-        .context(fmt::format("{} \"{}{}\"", go_method(request.method), address(), request.target));
+    const auto what = fmt::format("{} \"{}{}\"", go_method(request.method), address(), request.target);
+    return no_response_error(std::move(reply.error()).context(what), address());
 }
 
 namespace {
@@ -211,14 +191,15 @@ std::string target_of(std::string_view path, QueryParams query, const ClientOpti
 
 Result<HttpReply> expect_success(Result<HttpReply> reply) {
     if (!reply || (reply->status >= 200 && reply->status < 300)) return reply;
-    return make_error(code_of_status(reply->status), "Unexpected response code: {} ({})", reply->status,
-                      trim(reply->body));
+    return response_error(reply->status, reply->body);
 }
 
 }  // namespace
 
 Result<http::Connection> Client::dial() {
-    return state_->client.dial(state_->address.base);
+    auto connection = state_->client.dial(state_->address.base);
+    if (connection) return connection;
+    return no_response_error(std::move(connection).error(), address());
 }
 
 std::string Client::target(std::string_view path, const QueryParams& query) const {

@@ -6,6 +6,7 @@
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/websocket.hpp>
 
+#include "api/client/request_failure.h"
 #include "api/exec/exec_frames.h"
 #include "base/strings.h"
 #include "http/stream.h"
@@ -79,8 +80,7 @@ Result<void> ExecCall::State::handshake(Client& client, const std::string& targe
     io.restart();
     if (!*done) return {};
     if (*done == websocket::error::upgrade_declined)
-        return make_error(Code::Unknown, "Unexpected response code: {} ({})", response.result_int(),
-                          trim(response.body()));
+        return response_error(Code::Unknown, static_cast<int>(response.result_int()), response.body());
     return make_error(Code::Unavailable, "the connection failed: {}", done->message());
 }
 

@@ -31,7 +31,7 @@ int list_policies(Invocation& in, std::string_view path) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto policies = get_list<model::ACLPolicyListStub>(*client, path);
-    if (!policies) return fail(in, "Error listing ACL policies: {}", policies.error().message());
+    if (!policies) return fail(in, "Error listing ACL policies: {}", policies.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*policies));
     std::vector<Row> rows = {{"Name", "Description"}};
     for (const auto& policy : *policies) rows.push_back({policy.name(), policy.description()});
@@ -74,7 +74,7 @@ int delete_acl_object(Invocation& in, const std::string& path, std::string_view 
     auto client = make_client(in);
     if (!client) return kExitError;
     if (auto reply = client->erase(path + api::escape_segment(in.args[0])); !reply)
-        return fail(in, "Error deleting {}: {}", what, reply.error().message());
+        return fail(in, "Error deleting {}: {}", what, reply.error());
     in.io.line(done);
     return kExitOk;
 }
@@ -112,12 +112,12 @@ int acl_bootstrap(Invocation& in) {
     std::string body;
     if (!in.args.empty()) {
         const auto secret = read_text_input(in, in.args[0], kPolicyBytesMax);
-        if (!secret) return fail(in, "Error reading the secret: {}", secret.error().message());
+        if (!secret) return fail(in, "Error reading the secret: {}", secret.error());
         model::json::append_quoted(body, trim(*secret));
         body = fmt::format(R"({{"BootstrapSecret":{}}})", body);
     }
     const auto token = decoded<model::ACLToken>(client->put("/v1/acl/bootstrap", body));
-    if (!token) return fail(in, "Error bootstrapping: {}", token.error().message());
+    if (!token) return fail(in, "Error bootstrapping: {}", token.error());
     return show_token(in, *token);
 }
 
@@ -125,7 +125,7 @@ int acl_bootstrap(Invocation& in) {
 
 int acl_policy_apply(Invocation& in) {
     auto rules = read_text_input(in, in.args[1], kPolicyBytesMax);
-    if (!rules) return fail(in, "Failed to open policy file: {}", rules.error().message());
+    if (!rules) return fail(in, "Failed to open policy file: {}", rules.error());
     model::ACLPolicy policy;
     policy.set_name(in.args[0]);
     policy.set_description(in.text("description"));
@@ -148,7 +148,7 @@ int acl_policy_apply(Invocation& in) {
     }
     const auto reply =
         client->put("/v1/acl/policy/" + api::escape_segment(in.args[0]), model::json::encode(policy));
-    if (!reply) return fail(in, "Error writing ACL policy: {}", reply.error().message());
+    if (!reply) return fail(in, "Error writing ACL policy: {}", reply.error());
     in.io.line(fmt::format("Successfully wrote {} ACL policy!", quoted(in.args[0])));
     return kExitOk;
 }
@@ -163,7 +163,7 @@ int acl_policy_info(Invocation& in) {
     if (!client) return kExitError;
     const auto policy =
         decoded<model::ACLPolicy>(client->get("/v1/acl/policy/" + api::escape_segment(in.args[0])));
-    if (!policy) return fail(in, "Error fetching info on ACL policy: {}", policy.error().message());
+    if (!policy) return fail(in, "Error fetching info on ACL policy: {}", policy.error());
     KeyValues pairs = {{"Name", policy->name()},
                        {"Description", policy->description()},
                        {"CreateIndex", std::to_string(policy->create_index())},
@@ -202,12 +202,12 @@ int acl_token_create(Invocation& in) {
     if (!client) return kExitError;
     if (!in.args.empty()) {
         const auto secret = read_input(in, in.args[0], kPolicyBytesMax);
-        if (!secret) return fail(in, "Error reading the secret: {}", secret.error().message());
+        if (!secret) return fail(in, "Error reading the secret: {}", secret.error());
         token.set_secret_id(std::string(trim(*secret)));
         if (token.secret_id().empty()) return fail(in, "Error reading the secret: the input is empty");
     }
     const auto stored = decoded<model::ACLToken>(client->put("/v1/acl/token", model::json::encode(token)));
-    if (!stored) return fail(in, "Error creating token: {}", stored.error().message());
+    if (!stored) return fail(in, "Error creating token: {}", stored.error());
     warn_of_unknown_policies(in, *client, *stored);
     return show_token(in, *stored);
 }
@@ -217,10 +217,10 @@ int acl_token_update(Invocation& in) {
     if (!client) return kExitError;
     const auto path = "/v1/acl/token/" + api::escape_segment(in.args[0]);
     auto token = decoded<model::ACLToken>(client->get(path));
-    if (!token) return fail(in, "Error fetching token: {}", token.error().message());
+    if (!token) return fail(in, "Error fetching token: {}", token.error());
     apply_flags(in, *token);
     const auto stored = decoded<model::ACLToken>(client->put(path, model::json::encode(*token)));
-    if (!stored) return fail(in, "Error updating token: {}", stored.error().message());
+    if (!stored) return fail(in, "Error updating token: {}", stored.error());
     warn_of_unknown_policies(in, *client, *stored);
     return show_token(in, *stored);
 }
@@ -235,7 +235,7 @@ int acl_token_info(Invocation& in) {
     if (!client) return kExitError;
     const auto token =
         decoded<model::ACLToken>(client->get("/v1/acl/token/" + api::escape_segment(in.args[0])));
-    if (!token) return fail(in, "Error fetching token: {}", token.error().message());
+    if (!token) return fail(in, "Error fetching token: {}", token.error());
     warn_of_unknown_policies(in, *client, *token);
     return show_token(in, *token);
 }
@@ -244,7 +244,7 @@ int acl_token_self(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto token = decoded<model::ACLToken>(client->get("/v1/acl/token/self"));
-    if (!token) return fail(in, "Error fetching self token: {}", token.error().message());
+    if (!token) return fail(in, "Error fetching self token: {}", token.error());
     warn_of_unknown_policies(in, *client, *token);
     return show_token(in, *token);
 }
@@ -253,7 +253,7 @@ int acl_token_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto tokens = get_list<model::ACLTokenListStub>(*client, "/v1/acl/tokens");
-    if (!tokens) return fail(in, "Error listing ACL tokens: {}", tokens.error().message());
+    if (!tokens) return fail(in, "Error listing ACL tokens: {}", tokens.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*tokens));
     std::vector<Row> rows = {{"Name", "Type", "Global", "Accessor ID", "Expired"}};
     const auto now = in.io.clock();
@@ -274,7 +274,7 @@ int acl_role_create(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto stored = decoded<model::ACLRole>(client->put("/v1/acl/role", model::json::encode(role)));
-    if (!stored) return fail(in, "Error creating ACL role: {}", stored.error().message());
+    if (!stored) return fail(in, "Error creating ACL role: {}", stored.error());
     return show_role(in, *stored);
 }
 
@@ -283,7 +283,7 @@ int acl_role_update(Invocation& in) {
     if (!client) return kExitError;
     const auto path = "/v1/acl/role/" + api::escape_segment(in.args[0]);
     auto role = decoded<model::ACLRole>(client->get(path));
-    if (!role) return fail(in, "Error reading ACL role: {}", role.error().message());
+    if (!role) return fail(in, "Error reading ACL role: {}", role.error());
     const bool replace = in.on("no-merge");
     if (replace || in.given("name")) role->set_name(in.text("name"));
     if (replace || in.given("description")) role->set_description(in.text("description"));
@@ -295,7 +295,7 @@ int acl_role_update(Invocation& in) {
             role->add_policies()->set_name(name);
     }
     const auto stored = decoded<model::ACLRole>(client->put(path, model::json::encode(*role)));
-    if (!stored) return fail(in, "Error updating ACL role: {}", stored.error().message());
+    if (!stored) return fail(in, "Error updating ACL role: {}", stored.error());
     return show_role(in, *stored);
 }
 
@@ -309,7 +309,7 @@ int acl_role_info(Invocation& in) {
     if (!client) return kExitError;
     const auto path = in.on("by-name") ? "/v1/acl/role/name/" : "/v1/acl/role/";
     const auto role = decoded<model::ACLRole>(client->get(path + api::escape_segment(in.args[0])));
-    if (!role) return fail(in, "Error reading ACL role: {}", role.error().message());
+    if (!role) return fail(in, "Error reading ACL role: {}", role.error());
     return show_role(in, *role);
 }
 
@@ -317,7 +317,7 @@ int acl_role_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto roles = get_list<model::ACLRole>(*client, "/v1/acl/roles");
-    if (!roles) return fail(in, "Error listing ACL roles: {}", roles.error().message());
+    if (!roles) return fail(in, "Error listing ACL roles: {}", roles.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*roles));
     std::vector<Row> rows = {{"ID", "Name", "Description", "Policies"}};
     for (const auto& role : *roles)

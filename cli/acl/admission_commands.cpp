@@ -17,7 +17,7 @@ int admission_apply(Invocation& in) {
         return usage_error(in, "-level is required: advisory, soft-mandatory or hard-mandatory");
     constexpr uint64_t kBytesRead = 1 << 20;  // the servers enforce the actual limit
     auto text = read_input(in, in.args[1], kBytesRead);
-    if (!text) return fail(in, "Error reading the policy: {}", text.error().message());
+    if (!text) return fail(in, "Error reading the policy: {}", text.error());
     model::AdmissionPolicy policy;
     policy.set_name(in.args[0]);
     policy.set_description(in.text("description"));
@@ -26,7 +26,7 @@ int admission_apply(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (auto reply = client->put(admission_path(policy.name()), model::json::encode(policy)); !reply)
-        return fail(in, "Error applying admission policy: {}", reply.error().message());
+        return fail(in, "Error applying admission policy: {}", reply.error());
     in.io.line(fmt::format("Applied {} admission policy {:?}", policy.enforcement_level(), policy.name()));
     return kExitOk;
 }
@@ -35,7 +35,7 @@ int admission_delete(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (auto reply = client->erase(admission_path(in.args[0])); !reply)
-        return fail(in, "Error deleting admission policy: {}", reply.error().message());
+        return fail(in, "Error deleting admission policy: {}", reply.error());
     in.io.line(fmt::format("Deleted admission policy {:?}", in.args[0]));
     return kExitOk;
 }
@@ -45,7 +45,7 @@ int admission_info(Invocation& in) {
     if (!client) return kExitError;
     model::AdmissionPolicy policy;
     if (auto got = client->get_message(admission_path(in.args[0]), policy); !got)
-        return fail(in, "Error reading admission policy: {}", got.error().message());
+        return fail(in, "Error reading admission policy: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(policy));
     in.io.line(key_values({{"Name", policy.name()},
                            {"Level", policy.enforcement_level()},
@@ -58,7 +58,7 @@ int admission_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto policies = get_list<model::AdmissionPolicy>(*client, "/v1/sentinel/policies");
-    if (!policies) return fail(in, "Error listing admission policies: {}", policies.error().message());
+    if (!policies) return fail(in, "Error listing admission policies: {}", policies.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*policies));
     std::vector<Row> rows = {{"Name", "Level", "Description"}};
     for (const auto& policy : *policies)

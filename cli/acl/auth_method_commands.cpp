@@ -107,7 +107,7 @@ int acl_auth_method_create(Invocation& in) {
     if (!client) return kExitError;
     const auto stored =
         decoded<model::ACLAuthMethod>(client->put("/v1/acl/auth-method", model::json::encode(method)));
-    if (!stored) return fail(in, "Error creating ACL auth method: {}", stored.error().message());
+    if (!stored) return fail(in, "Error creating ACL auth method: {}", stored.error());
     return show_method(in, *stored);
 }
 
@@ -116,10 +116,10 @@ int acl_auth_method_update(Invocation& in) {
     if (!client) return kExitError;
     const auto path = path_of_method(in.args[0]);
     auto method = decoded<model::ACLAuthMethod>(client->get(path));
-    if (!method) return fail(in, "Error reading ACL auth method: {}", method.error().message());
+    if (!method) return fail(in, "Error reading ACL auth method: {}", method.error());
     if (auto status = apply_flags(in, *method); !status) return usage_error(in, status.error().message());
     const auto stored = decoded<model::ACLAuthMethod>(client->put(path, model::json::encode(*method)));
-    if (!stored) return fail(in, "Error updating ACL auth method: {}", stored.error().message());
+    if (!stored) return fail(in, "Error updating ACL auth method: {}", stored.error());
     return show_method(in, *stored);
 }
 
@@ -132,7 +132,7 @@ int acl_auth_method_info(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto method = decoded<model::ACLAuthMethod>(client->get(path_of_method(in.args[0])));
-    if (!method) return fail(in, "Error reading ACL auth method: {}", method.error().message());
+    if (!method) return fail(in, "Error reading ACL auth method: {}", method.error());
     return show_method(in, *method);
 }
 
@@ -140,7 +140,7 @@ int acl_auth_method_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto methods = get_list<model::ACLAuthMethodListStub>(*client, "/v1/acl/auth-methods");
-    if (!methods) return fail(in, "Error listing ACL auth methods: {}", methods.error().message());
+    if (!methods) return fail(in, "Error listing ACL auth methods: {}", methods.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*methods));
     std::vector<Row> rows = {{"Name", "Type", "Default"}};
     for (const auto& method : *methods)
@@ -160,7 +160,7 @@ int acl_binding_rule_create(Invocation& in) {
     if (!client) return kExitError;
     const auto stored =
         decoded<model::ACLBindingRule>(client->put("/v1/acl/binding-rule", model::json::encode(rule)));
-    if (!stored) return fail(in, "Error creating ACL binding rule: {}", stored.error().message());
+    if (!stored) return fail(in, "Error creating ACL binding rule: {}", stored.error());
     return show_rule(in, *stored);
 }
 
@@ -169,14 +169,14 @@ int acl_binding_rule_update(Invocation& in) {
     if (!client) return kExitError;
     const auto path = path_of_rule(in.args[0]);
     auto rule = decoded<model::ACLBindingRule>(client->get(path));
-    if (!rule) return fail(in, "Error reading ACL binding rule: {}", rule.error().message());
+    if (!rule) return fail(in, "Error reading ACL binding rule: {}", rule.error());
     const bool replace = in.on("no-merge");
     if (replace || in.given("description")) rule->set_description(in.text("description"));
     if (replace || in.given("selector")) rule->set_selector(in.text("selector"));
     if (replace || in.given("bind-type")) rule->set_bind_type(in.text("bind-type"));
     if (replace || in.given("bind-name")) rule->set_bind_name(in.text("bind-name"));
     const auto stored = decoded<model::ACLBindingRule>(client->put(path, model::json::encode(*rule)));
-    if (!stored) return fail(in, "Error updating ACL binding rule: {}", stored.error().message());
+    if (!stored) return fail(in, "Error updating ACL binding rule: {}", stored.error());
     return show_rule(in, *stored);
 }
 
@@ -189,7 +189,7 @@ int acl_binding_rule_info(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto rule = decoded<model::ACLBindingRule>(client->get(path_of_rule(in.args[0])));
-    if (!rule) return fail(in, "Error reading ACL binding rule: {}", rule.error().message());
+    if (!rule) return fail(in, "Error reading ACL binding rule: {}", rule.error());
     return show_rule(in, *rule);
 }
 
@@ -197,7 +197,7 @@ int acl_binding_rule_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto rules = get_list<model::ACLBindingRuleListStub>(*client, "/v1/acl/binding-rules");
-    if (!rules) return fail(in, "Error listing ACL binding rules: {}", rules.error().message());
+    if (!rules) return fail(in, "Error listing ACL binding rules: {}", rules.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*rules));
     std::vector<Row> rows = {{"ID", "Description", "Auth Method"}};
     for (const auto& rule : *rules) rows.push_back({rule.id(), rule.description(), rule.auth_method()});

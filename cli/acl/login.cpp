@@ -70,14 +70,14 @@ int login(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto method = choose_method(in, *client);
-    if (!method) return fail(in, "Error selecting an auth method: {}", method.error().message());
+    if (!method) return fail(in, "Error selecting an auth method: {}", method.error());
     const bool jwt = method->type() == "JWT";
     if (jwt && in.text("login-token").empty())
         return usage_error(
             in, "Auth method " + quoted(method->name()) + " requires a JWT: pass it with -login-token");
     const auto token =
         jwt ? login_by_jwt(in, *client, method->name()) : login_by_oidc(in, *client, method->name());
-    if (!token) return fail(in, "Error logging in: {}", token.error().message());
+    if (!token) return fail(in, "Error logging in: {}", token.error());
     if (!wants_data(in))
         in.io.line(fmt::format("Successfully logged in via {} and {}\n", method->type(), method->name()));
     return show_token(in, *token);

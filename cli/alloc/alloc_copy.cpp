@@ -115,7 +115,7 @@ int alloc_copy(Invocation& in) {
     if (!alloc) return kExitError;
     const auto copied = out ? download_from_alloc(in, *client, alloc->id(), path, destination)
                             : Uploader(in, *client, alloc->id()).copy(source, path);
-    return copied ? kExitOk : fail(in, "Error copying {}: {}", quoted(source), copied.error().message());
+    return copied ? kExitOk : fail(in, "Error copying {}: {}", quoted(source), copied.error());
 }
 
 }  // namespace

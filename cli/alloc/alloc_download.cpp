@@ -4,8 +4,10 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "api/client/request_failure.h"
 #include "base/files.h"
 #include "base/uuid.h"
+#include "cli/framework/support.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -70,8 +72,7 @@ class Downloader {
             auto status = entry.is_dir() ? directory(path, inside.get(), entry.name(), depth + 1)
                                          : file(path, entry, inside.get(), entry.name());
             if (!status && !is_denied_by_agent(status.error())) return status;
-            if (!status)
-                in_.io.warn_line(fmt::format("Skipped {}: {}", quoted(path), status.error().message()));
+            if (!status) print_warning(in_, "Skipped {}: {}", quoted(path), status.error());
         }
         return {};
     }
@@ -79,8 +80,7 @@ class Downloader {
  private:
     // Returns true if the agent denied access (to secrets or mounts), as opposed to a local permission error.
     static bool is_denied_by_agent(const Error& error) {
-        return error.code() == Code::PermissionDenied &&
-               error.message().starts_with("Unexpected response code");
+        return error.code() == Code::PermissionDenied && error.detail<api::ErrorResponse>();
     }
 
     // Downloads a file into the descriptor `out`. Stops after `size` bytes, the size in the directory

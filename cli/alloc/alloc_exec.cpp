@@ -182,12 +182,12 @@ int run_in_task(Invocation& in, std::optional<ports::ExecRequest> (*pick)(Invoca
 
     asio::io_context io;
     auto call = api::ExecCall::open(*client, *request, io);
-    if (!call) return fail(in, "failed to exec into task: {}", call.error().message());
+    if (!call) return fail(in, "failed to exec into task: {}", call.error());
     Run run(io, **call, in.io, escape);
     const bool raw = tty && in.io.in_is_terminal;
     auto code = run.until_end(with_input, raw ? Run::Terminal::Yes : Run::Terminal::No);
     if (run.detached()) return fail_text(in, "\nConnection closed");
-    if (!code) return fail(in, "failed to exec into task: {}", code.error().message());
+    if (!code) return fail(in, "failed to exec into task: {}", code.error());
     return *code;
 }
 

@@ -183,7 +183,7 @@ int follow_both(Invocation& in, api::Client& client, const LogTarget& target) {
     auto shown = follow(client, "stdout", in.io.out);
     other.join();
     if (shown) shown = std::move(of_stderr);
-    if (!shown) return fail(in, "Error following the logs: {}", shown.error().message());
+    if (!shown) return fail(in, "Error following the logs: {}", shown.error());
     return kExitOk;
 }
 
@@ -208,7 +208,7 @@ int alloc_logs(Invocation& in) {
         api::QueryParams query = {{"task", target->task}, {"type", type}};
         auto shown =
             show_stream(in, *client, "/v1/client/fs/logs/" + target->alloc->id(), query, *wish, in.on("f"));
-        if (!shown) return fail(in, "Error reading the {} log: {}", type, shown.error().message());
+        if (!shown) return fail(in, "Error reading the {} log: {}", type, shown.error());
     }
     return kExitOk;
 }
@@ -237,14 +237,14 @@ int alloc_fs(Invocation& in) {
     api::QueryParams where = {{"path", path}};
     model::AllocFileInfo info;
     if (auto got = client->get_message("/v1/client/fs/stat/" + alloc->id(), info, where); !got)
-        return fail_text(in, got.error().message());
+        return fail_text(in, got.error());
     if (in.on("stat")) {
         in.io.line(table({{"Mode", "Size", "Modified Time", "Content Type", "Name"}, file_row(in, info)}));
         return kExitOk;
     }
     if (info.is_dir()) {
         auto files = get_list<model::AllocFileInfo>(*client, "/v1/client/fs/ls/" + alloc->id(), where);
-        if (!files) return fail(in, "Error listing alloc dir: {}", files.error().message());
+        if (!files) return fail(in, "Error listing alloc dir: {}", files.error());
         std::vector<Row> rows = {{"Mode", "Size", "Modified Time", "Name"}};
         for (const auto& file : *files) rows.push_back(file_row(in, file));
         in.io.line(table(rows));
@@ -256,7 +256,7 @@ int alloc_fs(Invocation& in) {
                                [&](std::string_view bytes) { return in.io.out(bytes), true; });
     else
         shown = show_stream(in, *client, "/v1/client/fs/stream/" + alloc->id(), where, *wish, in.on("f"));
-    if (!shown) return fail_text(in, shown.error().message());
+    if (!shown) return fail_text(in, shown.error());
     return kExitOk;
 }
 

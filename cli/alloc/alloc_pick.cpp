@@ -19,7 +19,7 @@ std::vector<std::string> task_names(const model::Allocation& alloc) {
 std::unique_ptr<model::Allocation> get_alloc(Invocation& in, api::Client& client, const std::string& id) {
     auto alloc = std::make_unique<model::Allocation>();
     if (auto got = client.get_message("/v1/allocation/" + id, *alloc); !got) {
-        fail(in, "Error querying allocation: {}", got.error().message());
+        fail(in, "Error querying allocation: {}", got.error());
         return nullptr;
     }
     return alloc;
@@ -76,10 +76,10 @@ std::unique_ptr<model::Allocation> pick_alloc_of_job(Invocation& in, api::Client
     auto name = resolve_job(in, client, job_id, "Error querying job");
     if (!name) return nullptr;
     if (const auto waited = wait ? wait_for_started_alloc(in, client, *name) : Status(); !waited)
-        return fail(in, "Error fetching allocations: {}", waited.error().message()), nullptr;
+        return fail(in, "Error fetching allocations: {}", waited.error()), nullptr;
     auto allocs = get_list<model::AllocationListStub>(client, job_path(name->id, "/allocations"),
                                                       {{"namespace", name->namespace_name}});
-    if (!allocs) return fail(in, "Error fetching allocations: {}", allocs.error().message()), nullptr;
+    if (!allocs) return fail(in, "Error fetching allocations: {}", allocs.error()), nullptr;
     const auto* best = best_alloc(in, *allocs);
     if (!best)
         return fail(in, "Error fetching allocations: No allocations found for job {}", quoted(name->id)),

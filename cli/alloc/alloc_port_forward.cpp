@@ -141,8 +141,7 @@ class ForwardedConnection {
                 const auto status =
                     ForwardedConnection().run(std::move(accepted), options, alloc_id, to->remote);
                 if (!status)
-                    fail(in, "Error forwarding a connection to port {}: {}", to->remote,
-                         status.error().message());
+                    fail(in, "Error forwarding a connection to port {}: {}", to->remote, status.error());
                 --open;
             }).detach();
         }
@@ -153,7 +152,7 @@ int alloc_port_forward(Invocation& in) {
     std::vector<ForwardedPort> all;
     for (size_t i = 1; i < in.args.size(); ++i) {
         auto port = parse_forwarded_port(in.args[i]);
-        if (!port) return fail(in, "Error forwarding: {}", port.error().message());
+        if (!port) return fail(in, "Error forwarding: {}", port.error());
         all.push_back(std::move(*port));
     }
     auto client = make_client(in);
@@ -164,7 +163,7 @@ int alloc_port_forward(Invocation& in) {
     for (auto& port : all) {
         auto ready = check_forwarded_port(*client, alloc->id(), port.remote);
         if (ready) ready = listen_for(port);
-        if (!ready) return fail(in, "Error forwarding port {}: {}", port.remote, ready.error().message());
+        if (!ready) return fail(in, "Error forwarding port {}: {}", port.remote, ready.error());
     }
     for (const auto& port : all)
         in.io.line(fmt::format("Forwarding 127.0.0.1:{} to port {} of allocation {}", port.local, port.remote,

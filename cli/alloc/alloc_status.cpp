@@ -339,7 +339,7 @@ void AllocView::show_events(const model::TaskState& state) {
 
 int list_allocs(Invocation& in, api::Client& client) {
     auto allocs = get_list<model::AllocationListStub>(client, "/v1/allocations");
-    if (!allocs) return fail(in, "Error querying allocations: {}", allocs.error().message());
+    if (!allocs) return fail(in, "Error querying allocations: {}", allocs.error());
     return print_data(in, model::json::encode_list(*allocs, {.view = model::json::View::Api}));
 }
 
@@ -355,10 +355,10 @@ int alloc_status(Invocation& in) {
     auto id = resolve_alloc(in, *client, in.args[0]);
     if (!id) return kExitError;
     auto reply = client->get("/v1/allocation/" + *id);
-    if (!reply) return fail(in, "Error querying allocation: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying allocation: {}", reply.error());
     model::Allocation alloc;
     if (auto decoded = model::json::decode(reply->body, alloc); !decoded)
-        return fail(in, "Error querying allocation: {}", decoded.error().message());
+        return fail(in, "Error querying allocation: {}", decoded.error());
     if (wants_data(in)) return print_data(in, model::json::encode(alloc, {.view = model::json::View::Api}));
     model::AllocResourceUsage usage;
     model::AllocChecks checks;
@@ -368,8 +368,7 @@ int alloc_status(Invocation& in) {
         auto extras = client_for_extras(*client);
         auto got = extras.get_message(fmt::format("/v1/client/allocation/{}/stats", *id), usage);
         have_usage = got.has_value();
-        if (!got && in.on("stats"))
-            in.io.warn_line(fmt::format("Couldn't retrieve stats: {}", got.error().message()));
+        if (!got && in.on("stats")) print_warning(in, "Couldn't retrieve stats: {}", got.error());
         if (got)
             static_cast<void>(
                 extras.get_message(fmt::format("/v1/client/allocation/{}/checks", *id), checks).has_value());

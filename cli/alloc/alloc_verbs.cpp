@@ -17,7 +17,7 @@ int alloc_checks(Invocation& in) {
     if (!id) return kExitError;
     model::AllocChecks checks;
     auto got = client->get_message(fmt::format("/v1/client/allocation/{}/checks", *id), checks);
-    if (!got) return fail(in, "Error querying allocation checks: {}", got.error().message());
+    if (!got) return fail(in, "Error querying allocation checks: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(checks, {.view = model::json::View::Api}));
     in.io.line(fmt::format("Status of {} Nomad Service Checks\n", checks.by_id_size()));
     const std::map<std::string, model::AllocCheckStatus> sorted(checks.by_id().begin(), checks.by_id().end());
@@ -45,7 +45,7 @@ int alloc_stop(Invocation& in) {
     auto reply = client->put(fmt::format("/v1/allocation/{}/stop", *id), "", query);
     cluster::AllocStopResponse response;
     auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
-    if (!done) return fail(in, "Error stopping allocation: {}", done.error().message());
+    if (!done) return fail(in, "Error stopping allocation: {}", done.error());
     if (in.on("detach")) {
         in.io.line(response.eval_id());
         return kExitOk;
@@ -69,7 +69,7 @@ int alloc_restart(Invocation& in) {
     request.set_all_tasks(in.on("all-tasks"));
     auto sent = client->put(fmt::format("/v1/client/allocation/{}/restart", alloc->id()),
                             model::json::encode(request));
-    if (!sent) return fail(in, "Failed to restart allocation:\n\n{}", sent.error().message());
+    if (!sent) return fail(in, "Failed to restart allocation:\n\n{}", sent.error());
     return kExitOk;
 }
 
@@ -88,7 +88,7 @@ int alloc_pause(Invocation& in) {
     if (in.on("status")) {
         model::AllocPauseResponse response;
         if (auto got = client->get_message(path, response, {{"task", *task}}); !got)
-            return fail(in, "Error getting task pause state: {}", got.error().message());
+            return fail(in, "Error getting task pause state: {}", got.error());
         in.io.line("Pause state: " + quoted(response.schedule_state()));
         return kExitOk;
     }
@@ -96,7 +96,7 @@ int alloc_pause(Invocation& in) {
     request.set_task(*task);
     request.set_schedule_state(state);
     if (auto sent = client->put(path, model::json::encode(request)); !sent)
-        return fail(in, "Error setting pause state: {}", sent.error().message());
+        return fail(in, "Error setting pause state: {}", sent.error());
     return kExitOk;
 }
 
@@ -111,7 +111,7 @@ int alloc_signal(Invocation& in) {
     request.set_signal(in.text("s"));
     auto sent = client->put(fmt::format("/v1/client/allocation/{}/signal", alloc->id()),
                             model::json::encode(request));
-    if (!sent) return fail(in, "Error signalling allocation: {}", sent.error().message());
+    if (!sent) return fail(in, "Error signalling allocation: {}", sent.error());
     return kExitOk;
 }
 

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <thread>
 
+#include "api/client/request_failure.h"
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -62,8 +63,7 @@ Result<api::HttpReply> get_until(api::Client& client, const std::string& path, c
         auto reply = client.get(path, query);
         if (reply || mono_now() >= deadline) return reply;
         for (const Code final : {Code::PermissionDenied, Code::Unauthenticated, Code::NotFound})
-            if (reply.error().code() == final && reply.error().message().starts_with("Unexpected response"))
-                return reply;
+            if (reply.error().code() == final && reply.error().detail<api::ErrorResponse>()) return reply;
         std::this_thread::sleep_for(std::chrono::seconds(1));
     }
 }
@@ -149,17 +149,18 @@ int gang_exec(Invocation& in) {
     if (code) return *code;
     auto reason = plain_error(code.error());
     // The task's identity is the token here, so the general advice does not apply.
-    if (code.error().message().ends_with("(Permission denied)"))
-        reason =
+    if (is_plain_denial(code.error()))
+        reason = Error(
+            Code::PermissionDenied,
             "Permission denied: only a main task can enter the main tasks of its own running gang. Run the "
-            "command from such a task, or use `drover alloc exec`";
+            "command from such a task, or use `drover alloc exec`");
     fail(in, "Error running a command in {}: {}", in.args[0], reason);
     return kExitGangExecFailed;
 }
 
 int gang_hosts(Invocation& in) {
     const auto size = own_gang_size();
-    if (!size) return fail_text(in, size.error().message());
+    if (!size) return fail_text(in, size.error());
     for (int64_t rank = 0; rank < *size; ++rank) in.io.line(fmt::format("{}{}", kRankHostPrefix, rank));
     return kExitOk;
 }

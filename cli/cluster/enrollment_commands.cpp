@@ -18,10 +18,10 @@ int print_cluster_list(Invocation& in, std::string_view path, std::string_view n
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto reply = client->get(path);
-    if (!reply) return fail(in, "Error listing {}s: {}", noun, reply.error().message());
+    if (!reply) return fail(in, "Error listing {}s: {}", noun, reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     const auto items = read_list<T>(reply->body);
-    if (!items) return fail(in, "Error listing {}s: {}", noun, items.error().message());
+    if (!items) return fail(in, "Error listing {}s: {}", noun, items.error());
     std::vector<Row> rows{std::move(header)};
     for (const auto& item : *items) rows.push_back(row_of(item));
     in.io.line(items->empty() ? fmt::format("No {}s found", noun) : table(rows));
@@ -67,7 +67,7 @@ int cluster_token_create(Invocation& in) {
     if (in.given("ttl")) request.set_ttl(in.number("ttl"));
     cluster::CreateJoinTokenResponse response;
     if (auto sent = client->put_message(kJoinTokensPath, request, response); !sent)
-        return fail(in, "Error creating join token: {}", sent.error().message());
+        return fail(in, "Error creating join token: {}", sent.error());
     if (wants_data(in)) return print_data(in, model::json::encode(response));
     const auto& info = response.info();
     in.io.line(key_values({{"ID", info.id()},
@@ -103,7 +103,7 @@ int cluster_token_revoke(Invocation& in) {
     if (!client) return kExitError;
     const auto token =
         delete_by_id_prefix<cluster::JoinToken>(in, *client, kJoinTokensPath, "/v1/cluster/token/");
-    if (!token) return fail(in, "Error revoking join token: {}", token.error().message());
+    if (!token) return fail(in, "Error revoking join token: {}", token.error());
     in.io.line(fmt::format("Revoked join token {}", token->id()));
     return kExitOk;
 }
@@ -129,7 +129,7 @@ int cluster_machine_remove(Invocation& in) {
     if (!client) return kExitError;
     const auto machine =
         delete_by_id_prefix<cluster::Machine>(in, *client, kMachinesPath, "/v1/cluster/machine/");
-    if (!machine) return fail(in, "Error removing machine: {}", machine.error().message());
+    if (!machine) return fail(in, "Error removing machine: {}", machine.error());
     in.io.line(fmt::format("Removed {} {:?} ({})", machine->role(), machine->name(), machine->id()));
     in.io.line("If the machine still runs, shut it down: removal does not stop any tasks on it.");
     return kExitOk;
@@ -140,7 +140,7 @@ int cluster_ca_status(Invocation& in) {
     if (!client) return kExitError;
     cluster::ClusterCAResponse ca;
     if (auto read = client->get_message("/v1/cluster/ca", ca); !read)
-        return fail(in, "Error reading the cluster CA: {}", read.error().message());
+        return fail(in, "Error reading the cluster CA: {}", read.error());
     if (wants_data(in)) return print_data(in, model::json::encode(ca));
     std::vector<Row> rows = {{"Fingerprint", "Certificate TTL", "Created", "Expires", "Status"}};
     for (const auto& one : ca.authorities()) {
@@ -162,7 +162,7 @@ int cluster_ca_rotate(Invocation& in) {
     cluster::RotateCARequest request;
     if (in.given("cert-ttl")) request.set_certificate_ttl(in.number("cert-ttl"));
     if (const auto reply = client->put("/v1/cluster/ca/rotate", model::json::encode(request)); !reply)
-        return fail(in, "Error rotating the cluster CA: {}", reply.error().message());
+        return fail(in, "Error rotating the cluster CA: {}", reply.error());
     in.io.line("Rotated the cluster CA. Agents switch to it when they renew their certificates.");
     in.io.line(
         "Take a new backup now: if new servers restore an older one, every client has to repeat `drover "

@@ -131,7 +131,7 @@ int cluster_federate(Invocation& in) {
     const auto code = in.given("remove") ? remove_federated_region(in, *client)
                       : in.args.empty()  ? invite_region(in, *client)
                                          : join_federation(in, *client);
-    return code ? *code : fail(in, "Error: {}", code.error().message());
+    return code ? *code : fail(in, "Error: {}", code.error());
 }
 
 }  // namespace

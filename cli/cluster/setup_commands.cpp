@@ -201,11 +201,11 @@ Result<Profile> profile_for_other_server(const std::string& origin, const std::s
     server.options.tls.ca_file = profile->ca_file;
     server.options.tls.server_name = profile->tls_server_name;
     if (const auto verified = server.call("/v1/cluster/ca?stale"); !verified)
-        return make_error(
-            verified.error().code(),
-            "cannot verify that {} is a server of the profile's cluster: {}\nCheck that this "
-            "machine is a server, not a client, and that this is its HTTPS port (4646 by default).",
-            origin, verified.error().message());
+        return Error(verified.error())
+            .with_message(fmt::format(
+                "cannot verify that {} is a server of the profile's cluster: {}\nCheck that this "
+                "machine is a server, not a client, and that this is its HTTPS port (4646 by default).",
+                origin, verified.error().message()));
     DROVER_CHECK(check_acl_token(server, token));
     if (!token.empty()) profile->token = token;
     return std::move(*profile);
@@ -226,7 +226,7 @@ Status run_cluster_connect(Invocation& in) {
 template <Status (*run)(Invocation&)>
 int run_setup_command(Invocation& in) {
     const auto done = run(in);
-    return done ? kExitOk : fail(in, "Error: {}", done.error().message());
+    return done ? kExitOk : fail(in, "Error: {}", done.error());
 }
 
 }  // namespace

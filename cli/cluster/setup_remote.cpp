@@ -36,10 +36,11 @@ Result<PinnedServer> connect_pinned(const std::string& origin, const std::string
     unverified.options.tls.skip_verify = true;
     cluster::ClusterCAResponse claimed;
     if (const auto fetched = unverified.call(kPath, "", &claimed); !fetched)
-        return make_error(fetched.error().code(),
-                          "cannot get the cluster's CA from {}: {}\nCheck that a server is running there, "
-                          "and that this is its HTTPS port (4646 by default).",
-                          origin, fetched.error().message());
+        return Error(fetched.error())
+            .with_message(
+                fmt::format("cannot get the cluster's CA from {}: {}\nCheck that a server is running there, "
+                            "and that this is its HTTPS port (4646 by default).",
+                            origin, fetched.error().message()));
     auto& trust = server.endpoint.options.tls;
     for (const auto& authority : claimed.authorities())
         if (const auto actual = tls::fingerprint(authority.certificate()); actual && *actual == fingerprint)

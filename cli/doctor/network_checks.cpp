@@ -150,7 +150,7 @@ ServerResult probe_rpc(const std::string& address, const std::shared_ptr<ports::
 ServerResult probe_gossip(const std::string& address) {
     const auto connected = http::Client({.connect_ns = kResponseTimeoutNs}).dial("http://" + address);
     if (connected) return {"its gossip port accepts TCP connections", ""};
-    return {error_for_terminal(connected.error().message()),
+    return {error_for_terminal(connected.error().message(), &connected.error()),
             "Check the address, that the server runs, and that firewalls allow this port for TCP and UDP."};
 }
 

@@ -22,9 +22,9 @@ bool env_set(const char* name) {
     return value && *value;
 }
 
-void print_problem(const Streams& streams, std::string_view text, const char* colour) {
+void print_problem(const Streams& streams, std::string_view text, const Error* cause, const char* colour) {
     const auto shown =
-        streams.err_is_terminal ? error_for_terminal(text, profile_address()) : std::string(text);
+        streams.err_is_terminal ? error_for_terminal(text, cause, profile_address()) : std::string(text);
     streams.err(for_terminal(streams.err_colour ? paint(shown, colour) : shown) + "\n");
 }
 
@@ -159,12 +159,12 @@ void Streams::data_line(std::string_view text) const {
     out(fmt::format("{}\n", text));
 }
 
-void Streams::error_line(std::string_view text) const {
-    print_problem(*this, text, "0;31");
+void Streams::error_line(std::string_view text, const Error* cause) const {
+    print_problem(*this, text, cause, "0;31");
 }
 
-void Streams::warn_line(std::string_view text) const {
-    print_problem(*this, text, "0;33");
+void Streams::warn_line(std::string_view text, const Error* cause) const {
+    print_problem(*this, text, cause, "0;33");
 }
 
 std::string Streams::bold(std::string_view text) const {

@@ -33,8 +33,10 @@ struct Streams {
 
     // Users' text may be in it: all control characters but newline and tab are shown. Colours: paint().
     void line(std::string_view text) const;        // to out
-    void error_line(std::string_view text) const;  // to err, red on a terminal
-    void warn_line(std::string_view text) const;   // to err, yellow on a terminal
+    // To err, red or yellow on a terminal. `cause` is the error that the text quotes: see
+    // error_for_terminal().
+    void error_line(std::string_view text, const Error* cause = nullptr) const;
+    void warn_line(std::string_view text, const Error* cause = nullptr) const;
     std::string bold(std::string_view text) const;
     // What a program may read, to out: byte for byte, but on a terminal as line().
     void data_line(std::string_view text) const;

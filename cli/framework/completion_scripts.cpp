@@ -106,7 +106,7 @@ Status edit_startup_files(const Invocation& in, bool install) {
 
 int install_completion(Invocation& in) {
     const auto edited = edit_startup_files(in, in.command().name == "-autocomplete-install");
-    return edited ? kExitOk : fail(in, "Error setting up completion: {}", edited.error().message());
+    return edited ? kExitOk : fail(in, "Error setting up completion: {}", edited.error());
 }
 
 int completion_script(Invocation& in) {

@@ -5,14 +5,15 @@
 
 #include <vector>
 
+#include "api/client/request_failure.h"
 #include "base/strings.h"
 
 namespace drover::cli {
 namespace {
 
 // Where an error arose. The same words need different advice: "Permission denied" can also be about a local
-// file, and "connection refused" about a node that the agent could not reach.
-enum class ErrorOrigin { Any, Local, Connection, Agent };
+// file.
+enum class ErrorOrigin { Any, Local, Agent };
 
 struct NextStep {
     ErrorOrigin origin;
@@ -45,21 +46,12 @@ constexpr NextStep kNextSteps[] = {
      "To see whether the node is down, run `drover health`."},
     {ErrorOrigin::Agent, "no server reachable \\(",
      "To check this machine's connection to the servers, run `drover doctor`."},
+    {ErrorOrigin::Agent, "has \\d+/\\d+ healthy allocations",
+     "Wait until `drover job status JOB` shows the canaries as healthy, and promote them then."},
     {ErrorOrigin::Agent, "cannot find policy ", "To list the policies, run `drover acl policy list`."},
     {ErrorOrigin::Agent, "cannot find role ", "To list the roles, run `drover acl role list`."},
     {ErrorOrigin::Agent, "HTTP request to an HTTPS server",
      "Use an https:// address in DROVER_ADDR or -address."},
-    {ErrorOrigin::Connection, "does not speak TLS", "Use an http:// address in DROVER_ADDR or -address."},
-    {ErrorOrigin::Connection, "unknown authority",
-     "Set DROVER_CACERT or -ca-cert to the cluster's CA certificate."},
-    {ErrorOrigin::Connection, "the certificate is for ",
-     "Use one of these names in the address, or set DROVER_TLS_SERVER_NAME or -tls-server-name to it."},
-    {ErrorOrigin::Connection, "certificate required",
-     "Set DROVER_CLIENT_CERT and DROVER_CLIENT_KEY to a certificate from the cluster's CA and its key."},
-    {ErrorOrigin::Connection, "cannot connect to .*[Pp]ermission denied",
-     "Check that your user may access this address."},
-    {ErrorOrigin::Connection, "cannot (connect to|resolve) ",
-     "Check that the agent is running, and that DROVER_ADDR or -address has its address."},
     {ErrorOrigin::Local, "^No node\\(s\\) with prefix",
      "Use a node's full name or a prefix of its ID. To list the nodes, run `drover node status`."},
     {ErrorOrigin::Local, "^No job\\(s\\) with prefix",
@@ -74,42 +66,76 @@ constexpr NextStep kNextSteps[] = {
     {ErrorOrigin::Agent, "invalid deployment ID", "To list the deployments, run `drover deployment list`."},
 };
 
-constexpr std::string_view kProfileAdvice =
-    "Check that the agent is running. To switch your CLI profile to another server of this cluster, run "
-    "`drover cluster connect ADDRESS` with that server's host name or IP address.";
-
-constexpr std::string_view kStatusWrapper = "Unexpected response code: ";
-
-// Finds the parenthesis that closes the one at `open`. The message in between may quote unbalanced ones.
-size_t closing_parenthesis(std::string_view text, size_t open) {
-    int depth = 0;
-    for (size_t at = open; at < text.size(); ++at) {
-        if (text[at] == '(') ++depth;
-        if (text[at] != ')') continue;
-        const bool ends_phrase =
-            at + 1 == text.size() || std::string_view("\n.;)").find(text[at + 1]) != std::string_view::npos;
-        if (--depth <= 0 && ends_phrase) return at;
+std::string_view connection_advice(const api::NoResponse& request, std::string_view profile_address) {
+    switch (request.failure.cause) {
+        case http::Cause::NoTls:
+            return "Use an http:// address in DROVER_ADDR or -address.";
+        case http::Cause::UntrustedCertificate:
+            return "Set DROVER_CACERT or -ca-cert to the cluster's CA certificate.";
+        case http::Cause::WrongName:
+            return "Use one of these names in the address, or set DROVER_TLS_SERVER_NAME or -tls-server-name "
+                   "to it.";
+        case http::Cause::ClientCertificate:
+            return "Set DROVER_CLIENT_CERT and DROVER_CLIENT_KEY to a certificate from the cluster's CA and "
+                   "its key.";
+        case http::Cause::Lookup:
+        case http::Cause::Connect:
+            if (!request.failure.proxy.empty())
+                return "Check the proxy, or add the agent's host to no_proxy.";
+            if (request.failure.system_errno == EACCES)
+                return "Check that your user may access this address.";
+            if (request.address == profile_address)
+                return "Check that the agent is running. To switch your CLI profile to another server of "
+                       "this cluster, run `drover cluster connect ADDRESS` with that server's host name or "
+                       "IP address.";
+            return "Check that the agent is running, and that DROVER_ADDR or -address has its address.";
+        default:
+            return "";
     }
-    const size_t last = text.rfind(')');
-    return last != std::string_view::npos && last > open ? last : text.size();
 }
 
-// Rewrites the errors of a request that got no response. Returns false if there is none.
-bool rewrite_connection_error(std::string& text) {
-    const bool requested =
-        RE2::GlobalReplace(&text, R"(\b(?:Get|Put|Post|Delete) "(\w+://[^"]*?)/v1/[^"]*": )",
-                           "the request to \\1 failed: ") > 0;
-    // These errors name the address themselves.
-    RE2::GlobalReplace(&text, R"(the request to \S+ failed: (dial |tls: ))", "\\1");
-    const int dialed =
-        RE2::GlobalReplace(&text, R"(\bdial tcp: lookup (\S+): )", "cannot resolve \\1: ") +
-        RE2::GlobalReplace(&text, R"(\bdial (?:tcp|unix) (\S+): (?:connect: )?)", "cannot connect to \\1: ");
-    if (!requested && dialed == 0) return false;
-    text = replace_all(text, "i/o timeout", "timed out");
-    RE2::GlobalReplace(&text, "(?:read: )?unexpected EOF",
-                       "the connection closed before a complete response");
-    return true;
+std::string_view next_step(const std::string& text, ErrorOrigin origin) {
+    for (const auto& step : kNextSteps)
+        if ((step.origin == origin || step.origin == ErrorOrigin::Any) &&
+            RE2::PartialMatch(text, step.pattern))
+            return step.advice;
+    return "";
 }
+
+std::string describe_response(const api::ErrorResponse& response) {
+    if (response.body.empty()) return fmt::format("The agent responded with HTTP status {}", response.status);
+    std::string body = response.body;  // can quote another agent's response
+    RE2::Replace(&body, R"((?s)Unexpected response code: \d+ \((.+)\)$)", "\\1");
+    return body;
+}
+
+// Replaces the wording of `cause` in `text`.
+std::string with_plain_cause(std::string_view text, const Error& cause) {
+    if (const auto* response = cause.detail<api::ErrorResponse>())
+        return replace_all(text, response->message(), describe_response(*response));
+    if (const auto* request = cause.detail<api::NoResponse>()) {
+        const std::string lead =
+            request->failure.peer.empty() ? fmt::format("the request to {} failed: ", request->address) : "";
+        return replace_all(text, request->message, lead + http::describe(request->failure));
+    }
+    if (const auto* failure = cause.detail<http::Failure>())
+        return replace_all(text, http::to_error(*failure).message(), http::describe(*failure));
+    return std::string(text);
+}
+
+constexpr const char* kGrpcPrefix = R"(\brpc error: (?:code = \w+ desc = )?)";
+
+// Go's phrases in messages that have no type, such as those which an agent relays.
+constexpr std::pair<const char*, const char*> kRewordings[] = {
+    {kGrpcPrefix, ""},
+    {R"((?:\w+ "\w+://[^"]*": )?\bdial (?:tcp|unix) (\S+): (?:connect: )?)", "cannot connect to \\1: "},
+    {"i/o timeout", "timed out"},
+    {R"((\w+) lookup failed: index error: Invalid UUID: encoding/hex: invalid byte: \S+ )",
+     "invalid \\1 ID: expected hexadecimal digits and dashes, found "},
+    {R"re(parse "([^"]+)": first path segment in URL cannot contain colon)re",
+     "expected a URL, such as https://\\1 or http://\\1"},
+    {"^flag provided but not defined: ", "Unknown flag "},
+};
 
 // Replaces "N errors occurred:" lists, which can be nested, with indented ones. A single error stays on the
 // line that introduces it.
@@ -142,50 +168,25 @@ std::string without_error_counts(std::string text) {
 
 }  // namespace
 
-std::string without_status(std::string_view text) {
-    std::string out(text);
-    for (size_t at = 0; (at = out.find(kStatusWrapper, at)) != std::string::npos;) {
-        const size_t digits = at + kStatusWrapper.size();
-        const size_t end = std::min(out.find_first_not_of("0123456789", digits), out.size());
-        const bool has_body = out.compare(end, 2, " (") == 0;
-        const size_t close = has_body ? closing_parenthesis(out, end + 1) : end;
-        std::string body = has_body ? out.substr(end + 2, close - end - 2) : "";
-        if (body.empty()) body = "The agent responded with HTTP status " + out.substr(digits, end - digits);
-        out.replace(at, close - at + (has_body ? 1 : 0), body);
-    }
-    RE2::GlobalReplace(&out, R"(\brpc error: (?:code = \w+ desc = )?)", "");
-    return out;
+std::string without_status(const Error& error) {
+    std::string text =
+        error.detail<api::ErrorResponse>() ? with_plain_cause(error.message(), error) : error.message();
+    RE2::GlobalReplace(&text, kGrpcPrefix, "");
+    return text;
 }
 
-std::string error_for_terminal(std::string_view text, std::string_view profile_address) {
-    std::string out = without_status(text);
-    const bool responded = out != text;
-    const bool unreachable = rewrite_connection_error(out);
-    RE2::GlobalReplace(&out,
-                       R"((\w+) lookup failed: index error: Invalid UUID: encoding/hex: invalid byte: \S+ )",
-                       "invalid \\1 ID: expected hexadecimal digits and dashes, found ");
-    RE2::GlobalReplace(&out, R"re(parse "([^"]+)": first path segment in URL cannot contain colon)re",
-                       "expected a URL, such as https://\\1 or http://\\1");
-    RE2::Replace(&out, "^flag provided but not defined: ", "Unknown flag ");
+std::string error_for_terminal(std::string_view text, const Error* cause, std::string_view profile_address) {
+    std::string out = cause ? with_plain_cause(text, *cause) : std::string(text);
+    for (const auto& [pattern, replacement] : kRewordings) RE2::GlobalReplace(&out, pattern, replacement);
     out = without_error_counts(std::move(out));
 
-    const auto advise = [&](std::string_view advice) {
-        return fmt::format("{}\n{}", out.substr(0, out.find_last_not_of('\n') + 1), advice);
-    };
-    if (!responded && !profile_address.empty() &&
-        text.find(fmt::format("\"{}/v1/", profile_address)) != std::string_view::npos &&
-        RE2::PartialMatch(out, "cannot (connect to|resolve) "))
-        return advise(kProfileAdvice);
-    // Commands also connect to Vault, Consul and download sites, but those errors do not name an API request.
-    const bool to_agent = unreachable && RE2::PartialMatch(std::string(text), R"(/v1/[^"]*": )");
-    const auto origin = responded  ? ErrorOrigin::Agent
-                        : to_agent ? ErrorOrigin::Connection
-                                   : ErrorOrigin::Local;
-    for (const auto& step : kNextSteps)
-        if ((step.origin == origin || step.origin == ErrorOrigin::Any) &&
-            RE2::PartialMatch(std::string(trim(out)), step.pattern))
-            return advise(step.advice);
-    return out;
+    const auto* request = cause ? cause->detail<api::NoResponse>() : nullptr;
+    const bool responded = cause && cause->detail<api::ErrorResponse>();
+    const std::string_view advice =
+        request ? connection_advice(*request, profile_address)
+                : next_step(std::string(trim(out)), responded ? ErrorOrigin::Agent : ErrorOrigin::Local);
+    if (advice.empty()) return out;
+    return fmt::format("{}\n{}", out.substr(0, out.find_last_not_of('\n') + 1), advice);
 }
 
 }  // namespace drover::cli

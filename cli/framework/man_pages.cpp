@@ -81,7 +81,7 @@ Status write_man_pages(const Invocation& in) {
 
 int man_pages(Invocation& in) {
     const auto written = write_man_pages(in);
-    return written ? kExitOk : fail(in, "Error writing man pages: {}", written.error().message());
+    return written ? kExitOk : fail(in, "Error writing man pages: {}", written.error());
 }
 
 }  // namespace

@@ -69,7 +69,7 @@ std::optional<std::string> resolve_node(Invocation& in, api::Client& client, con
     }
     const auto named = nodes_named(client, text);
     if (!named)
-        fail(in, "{}: {}", kLead, named.error().message());
+        fail(in, "{}: {}", kLead, named.error());
     else if (named->size() == 1)
         return named->front().id();
     else if (named->size() > 1)

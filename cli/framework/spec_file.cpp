@@ -55,8 +55,7 @@ int write_example_spec(Invocation& in, std::string_view kind, const std::string&
                        std::string_view text, bool quiet) {
     const auto& path = in.args.empty() ? default_path : in.args[0];
     if (path_exists(path)) return fail(in, "File {:?} already exists", path);
-    if (auto written = write_file(path, text, 0644); !written)
-        return fail_text(in, written.error().message());
+    if (auto written = write_file(path, text, 0644); !written) return fail_text(in, written.error());
     if (!quiet) in.io.line(fmt::format("Example {} specification written to {}", kind, path));
     return kExitOk;
 }

@@ -53,9 +53,13 @@ std::optional<api::Client> make_client(Invocation& in) {
     return std::nullopt;
 }
 
-int fail_text(Invocation& in, std::string_view text) {
-    in.io.error_line(text);
+int fail_text(Invocation& in, std::string_view text, const Error* cause) {
+    in.io.error_line(text, cause);
     return kExitError;
+}
+
+int fail_text(Invocation& in, const Error& error) {
+    return fail_text(in, error.message(), &error);
 }
 
 int usage_error(Invocation& in, std::string_view text) {
@@ -74,16 +78,16 @@ int print_data(Invocation& in, std::string_view json) {
     if (as_json && as_template) return fail_text(in, "-json and -t cannot be combined");
     if (as_template) return print_template(in, json);
     auto value = model::json::parse_value(json);
-    if (!value) return fail(in, "Error formatting the data: {}", value.error().message());
+    if (!value) return fail(in, "Error formatting the data: {}", value.error());
     in.io.line(model::json::encode_value(*value, 4));
     return kExitOk;
 }
 
 int print_template(Invocation& in, std::string_view json) {
     auto value = model::json::parse_value(json);
-    if (!value) return fail(in, "Error formatting the data: {}", value.error().message());
+    if (!value) return fail(in, "Error formatting the data: {}", value.error());
     auto text = render_template(in.text("t"), *value);
-    if (!text) return fail(in, "Error formatting the data: {}", text.error().message());
+    if (!text) return fail(in, "Error formatting the data: {}", text.error());
     in.io.data_line(*text);
     return kExitOk;
 }
@@ -206,7 +210,7 @@ std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const st
                                    std::string_view lead) {
     auto jobs = get_list<model::JobListStub>(client, "/v1/jobs", {{"prefix", prefix}});
     if (!jobs) {
-        fail(in, "{}: {}", lead, jobs.error().message());
+        fail(in, "{}: {}", lead, jobs.error());
         return std::nullopt;
     }
     if (jobs->empty()) {

@@ -21,6 +21,13 @@ class JobListStub;
 class Value;
 }  // namespace drover::model
 
+template <>
+struct fmt::formatter<drover::Error> : fmt::formatter<fmt::string_view> {
+    auto format(const drover::Error& error, fmt::format_context& context) const {
+        return fmt::formatter<fmt::string_view>::format(error.message(), context);
+    }
+};
+
 namespace drover::cli {
 
 // The client of this invocation; a bad address is said and answered with nullopt.
@@ -28,11 +35,30 @@ std::optional<api::Client> make_client(Invocation& in);
 // For figures that only an agent has, and that are an extra: it may hang, and then all else is still worth showing.
 api::Client client_for_extras(const api::Client& client);
 
-// Prints the message and returns kExitError: `return fail(in, "Error querying jobs: {}", error.message())`.
-int fail_text(Invocation& in, std::string_view text);
+// Returns the argument that is an Error, or null.
+template <class... Args>
+const Error* error_among(const Args&... args) {
+    const Error* found = nullptr;
+    [[maybe_unused]] const auto check = [&]<class T>(const T& arg) {
+        if constexpr (std::is_same_v<T, Error>) found = &arg;
+    };
+    (check(args), ...);
+    return found;
+}
+
+// Prints the message and returns kExitError: `return fail(in, "Error querying jobs: {}", error)`. Pass the
+// error itself, not its message, so that a terminal gets plain words and the next step.
+int fail_text(Invocation& in, std::string_view text, const Error* cause = nullptr);
+int fail_text(Invocation& in, const Error& error);
 template <class... Args>
 int fail(Invocation& in, fmt::format_string<Args...> format, Args&&... args) {
-    return fail_text(in, fmt::format(format, std::forward<Args>(args)...));
+    const Error* const cause = error_among(args...);
+    return fail_text(in, fmt::format(format, std::forward<Args>(args)...), cause);
+}
+template <class... Args>
+void print_warning(const Invocation& in, fmt::format_string<Args...> format, Args&&... args) {
+    const Error* const cause = error_among(args...);
+    in.io.warn_line(fmt::format(format, std::forward<Args>(args)...), cause);
 }
 // A usage error: the sentence and where to find help.
 int usage_error(Invocation& in, std::string_view text);

@@ -32,7 +32,7 @@ std::optional<std::vector<T>> find_by_id(Invocation& in, api::Client& client, st
     query.emplace_back("prefix", std::move(*prefix));
     auto items = get_list<T>(client, path, query);
     if (!items) {
-        fail(in, "{}: {}", lead, items.error().message());
+        fail(in, "{}: {}", lead, items.error());
         return std::nullopt;
     }
     std::erase_if(*items, [&](const T& item) { return !id_begins_with(item.id(), typed); });

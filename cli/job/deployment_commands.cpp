@@ -45,7 +45,7 @@ int promote_one(Invocation& in, api::Client& client, const model::Deployment& de
     const auto sent = client.put_message(deployment_path("promote", deployment), request, response);
     if (!sent)
         return fail(in, "Error promoting deployment {}{}: {}", quoted(deployment.id()), job_suffix,
-                    sent.error().message());
+                    sent.error());
     return follow(in, client, response.eval_id());
 }
 
@@ -59,7 +59,7 @@ int set_paused(Invocation& in, bool pause) {
     request.set_pause(pause);
     cluster::DeploymentUpdateResponse response;
     if (auto sent = client->put_message(deployment_path("pause", *deployment), request, response); !sent)
-        return fail(in, "Error {} deployment: {}", pause ? "pausing" : "resuming", sent.error().message());
+        return fail(in, "Error {} deployment: {}", pause ? "pausing" : "resuming", sent.error());
     in.io.line(fmt::format("Deployment {} {}", quoted(deployment->id()), pause ? "paused" : "resumed"));
     return pause ? kExitOk : follow(in, *client, response.eval_id());
 }
@@ -70,10 +70,10 @@ int deployment_list(Invocation& in) {
     api::QueryParams query;
     if (in.given("filter")) query.emplace_back("filter", in.text("filter"));
     auto reply = client->get("/v1/deployments", query);
-    if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error().message());
+    if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     auto deployments = read_list<model::Deployment>(reply->body);
-    if (!deployments) return fail(in, "Error retrieving deployments: {}", deployments.error().message());
+    if (!deployments) return fail(in, "Error retrieving deployments: {}", deployments.error());
     if (deployments->empty()) warn_of_unknown_namespace(in, *client);
     in.io.line(deployments_table(*deployments, id_length(in)));
     return kExitOk;
@@ -90,7 +90,7 @@ int deployment_status(Invocation& in) {
         in.io.line(fmt::format("{}: Monitoring deployment {}", format_time(in.io.clock()),
                                quoted(limit_id(found->id(), id_length(in)))));
         auto status = monitor_deployment(in, *client, found->id(), "");
-        if (!status) return fail(in, "Error monitoring deployment: {}", status.error().message());
+        if (!status) return fail(in, "Error monitoring deployment: {}", status.error());
         return *status == model::kDeploymentSuccessful ? kExitOk : kExitError;
     }
     in.io.line(deployment_text(*found, {id_length(in) == kFullId, in.io.clock()}, in.io.bold("Deployed")));
@@ -112,11 +112,11 @@ int job_promote(Invocation& in) {
     const auto job = resolve_job(in, *client, in.args[0], "Error querying job");
     if (!job) return kExitError;
     const auto reply = client->get(job_path(job->id, "/deployment"), {{"namespace", job->namespace_name}});
-    if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error().message());
+    if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error());
     model::Deployment latest;
     if (reply->body != "null")
         if (auto read = model::json::decode(reply->body, latest); !read)
-            return fail(in, "Error retrieving deployments: {}", read.error().message());
+            return fail(in, "Error retrieving deployments: {}", read.error());
     if (latest.id().empty()) return fail(in, "Job {} has no deployment to promote", quoted(job->id));
     return promote_one(in, *client, latest, fmt::format(" for job {}", quoted(job->id)));
 }
@@ -138,7 +138,7 @@ int deployment_fail(Invocation& in) {
     request.set_deployment_id(deployment->id());
     cluster::DeploymentUpdateResponse response;
     if (auto sent = client->put_message(deployment_path("fail", *deployment), request, response); !sent)
-        return fail(in, "Error failing deployment: {}", sent.error().message());
+        return fail(in, "Error failing deployment: {}", sent.error());
     auto text = fmt::format("Deployment {} failed", quoted(deployment->id()));
     if (response.has_reverted_job_version())
         text += fmt::format("; its job reverts to version {}", response.reverted_job_version());
@@ -154,7 +154,7 @@ int deployment_unblock(Invocation& in) {
     const auto deployment = find_deployment(in, *client);
     if (!deployment) return kExitError;
     const auto reply = client->put(deployment_path("unblock", *deployment), "{}");
-    if (!reply) return fail(in, "Error unblocking deployment: {}", reply.error().message());
+    if (!reply) return fail(in, "Error unblocking deployment: {}", reply.error());
     in.io.line(fmt::format("Deployment {} unblocked", quoted(deployment->id())));
     return kExitOk;
 }

@@ -90,9 +90,9 @@ int eval_list(Invocation& in) {
     if (in.given("job")) query.emplace_back("job", in.text("job"));
     if (in.given("status")) query.emplace_back("status", in.text("status"));
     auto reply = client->get("/v1/evaluations", query);
-    if (!reply) return fail(in, "Error querying evaluations: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying evaluations: {}", reply.error());
     auto evals = read_list<model::Evaluation>(reply->body);
-    if (!evals) return fail(in, "Error querying evaluations: {}", evals.error().message());
+    if (!evals) return fail(in, "Error querying evaluations: {}", evals.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*evals, {.view = model::json::View::Api}));
     if (evals->empty()) {
         in.io.line("No evals found");
@@ -121,14 +121,14 @@ int eval_status(Invocation& in) {
     if (!id) return kExitError;
     if (in.on("monitor")) return monitor_eval(in, *client, *id);
     auto reply = client->get("/v1/evaluation/" + *id, {{"related", "true"}});
-    if (!reply) return fail(in, "Error querying evaluation: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying evaluation: {}", reply.error());
     model::Evaluation eval;
     if (auto decoded = model::json::decode(reply->body, eval); !decoded)
-        return fail(in, "Error querying evaluation: {}", decoded.error().message());
+        return fail(in, "Error querying evaluation: {}", decoded.error());
     if (wants_data(in)) return print_data(in, model::json::encode(eval, {.view = model::json::View::Api}));
     auto allocs =
         get_list<model::AllocationListStub>(*client, fmt::format("/v1/evaluation/{}/allocations", *id));
-    if (!allocs) return fail(in, "Error querying related allocations: {}", allocs.error().message());
+    if (!allocs) return fail(in, "Error querying related allocations: {}", allocs.error());
     show_basics(in, eval);
     show_related(in, eval);
     show_annotations(in, eval);
@@ -156,7 +156,7 @@ int eval_delete(Invocation& in) {
         cluster::EvalCountResponse found;
         const api::QueryParams query = {{"filter", request.filter()}, {"namespace", "*"}};
         if (auto got = client->get_message("/v1/evaluations/count", found, query); !got)
-            return fail(in, "Error querying evaluations: {}", got.error().message());
+            return fail(in, "Error querying evaluations: {}", got.error());
         const auto question = fmt::format(
             "Evaluations that match the filter: {}. Delete those that have no allocations?", found.count());
         if (const auto exit = refusal(in, question, "Nothing was deleted")) return *exit;
@@ -164,7 +164,7 @@ int eval_delete(Invocation& in) {
     const auto reply = client->erase("/v1/evaluations", {}, model::json::encode(request));
     cluster::EvalDeleteResponse response;
     const auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
-    if (!done) return fail(in, "Error deleting evaluations: {}", done.error().message());
+    if (!done) return fail(in, "Error deleting evaluations: {}", done.error());
     const auto count = response.count();
     in.io.line(count == 0
                    ? "No evaluations were deleted"

@@ -18,7 +18,7 @@ int wait_for_dispatched(Invocation& in, api::ClientOptions options, const JobNam
     model::Job job;
     if (const auto read = client ? client->get_message(job_path(name.id), job) : Status(client.error());
         !read)
-        return fail(in, "Error reading job {}: {}", quoted(name.id), read.error().message());
+        return fail(in, "Error reading job {}: {}", quoted(name.id), read.error());
     if (const auto why = cannot_wait_for(job); !why.empty()) return fail_text(in, why);
     return wait_for_job(in, *client, name.id, job.job_modify_index());
 }
@@ -36,7 +36,7 @@ int job_dispatch(Invocation& in) {
     if (!source.empty()) {
         constexpr uint64_t kPayloadBytesRead = 1 << 20;  // the servers enforce the actual limit
         auto payload = read_input(in, source, kPayloadBytesRead);
-        if (!payload) return fail(in, "Error reading input data: {}", payload.error().message());
+        if (!payload) return fail(in, "Error reading input data: {}", payload.error());
         request.set_payload(std::move(*payload));
     }
     request.set_id_prefix_template(in.text("id-prefix-template"));
@@ -51,7 +51,7 @@ int job_dispatch(Invocation& in) {
     if (in.given("idempotency-token")) query.emplace_back("idempotency_token", in.text("idempotency-token"));
     cluster::JobDispatchResponse response;
     auto sent = client->put_message(job_path(name->id, "/dispatch"), request, response, query);
-    if (!sent) return fail(in, "Failed to dispatch job: {}", sent.error().message());
+    if (!sent) return fail(in, "Failed to dispatch job: {}", sent.error());
     print_warnings(in, response.warnings());
     KeyValues pairs = {{"Dispatched Job ID", response.dispatched_job_id()}};
     if (!response.eval_id().empty())
@@ -77,7 +77,7 @@ int job_periodic_force(Invocation& in) {
         client->put(job_path(name->id, "/periodic/force"), "", {{"namespace", name->namespace_name}});
     cluster::PeriodicForceResponse response;
     auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
-    if (!done) return fail(in, "Error forcing periodic job {}: {}", quoted(name->id), done.error().message());
+    if (!done) return fail(in, "Error forcing periodic job {}: {}", quoted(name->id), done.error());
     if (!in.on("detach")) return monitor_eval(in, *client, response.eval_id());
     in.io.line("Force periodic successful\nEvaluation ID: " + response.eval_id());
     return kExitOk;

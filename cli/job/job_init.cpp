@@ -17,7 +17,7 @@ int list_job_templates(Invocation& in) {
     if (!client) return kExitError;
     const auto found =
         get_list<model::VariableMetadata>(*client, "/v1/vars", {{"prefix", std::string(kJobTemplates)}});
-    if (!found) return fail(in, "Error retrieving job templates: {}", found.error().message());
+    if (!found) return fail(in, "Error retrieving job templates: {}", found.error());
     std::vector<std::string> names;
     for (const auto& one : *found)
         if (one.path().starts_with(kJobTemplates)) names.push_back(one.path().substr(kJobTemplates.size()));
@@ -43,7 +43,7 @@ std::optional<std::string> job_template(Invocation& in, const std::string& name)
     else if (got.error().code() == Code::NotFound)
         fail(in, "No job template {} found: use -list-templates to list them", quoted(name));
     else
-        fail(in, "Error retrieving job template {}: {}", quoted(name), got.error().message());
+        fail(in, "Error retrieving job template {}: {}", quoted(name), got.error());
     return std::nullopt;
 }
 
@@ -57,7 +57,7 @@ int job_init(Invocation& in) {
     if (const auto name = in.text("template"); !name.empty()) text = job_template(in, name);
     if (!text) return kExitError;
     auto written = write_file(path, *text, 0644);
-    if (!written) return fail(in, "Failed to write '{}': {}", path, written.error().message());
+    if (!written) return fail(in, "Failed to write '{}': {}", path, written.error());
     in.io.line(fmt::format("Example job file written to {}", path));
     return kExitOk;
 }

@@ -28,7 +28,7 @@ class JobRestart {
 
     int run(size_t percent, size_t size, std::optional<int64_t> wait_ns) {
         const auto allocs = targets();
-        if (!allocs) return fail_text(in_, allocs.error().message());
+        if (!allocs) return fail_text(in_, allocs.error());
         if (allocs->empty()) return in_.io.line("No allocations to restart"), kExitOk;
         if (percent > 0) size = (allocs->size() * percent + 99) / 100;
         headline(fmt::format("Restarting {} allocation{}", allocs->size(), allocs->size() == 1 ? "" : "s"));
@@ -119,9 +119,7 @@ class JobRestart {
     // Returns how many of the allocations have got their turn. After an error, which it reports, that is 0.
     size_t next_batch_size(std::span<const Stub> rest) {
         if (const auto turn = pacer_.wait_for_turn(rest[0].id()); !turn)
-            return in_.io.error_line(
-                       fmt::format("Allocation {}: {}", id(rest[0].id()), turn.error().message())),
-                   0;
+            return fail(in_, "Allocation {}: {}", id(rest[0].id()), turn.error()), 0;
         size_t size = 1;
         for (; size < rest.size() && rest[size].task_group() == rest[0].task_group(); ++size)
             if (const auto refusal = pacer_.request_turn(rest[size].id()); !refusal || !refusal->empty())
@@ -140,8 +138,7 @@ class JobRestart {
             if (results[i] && paced_) results[i] = pacer_.wait_until_healthy(batch[i].id());
             if (results[i]) continue;
             ++failed;
-            in_.io.error_line(
-                fmt::format("Allocation {}: {}", id(batch[i].id()), results[i].error().message()));
+            fail(in_, "Allocation {}: {}", id(batch[i].id()), results[i].error());
         }
         return failed;
     }

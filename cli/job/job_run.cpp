@@ -2,6 +2,7 @@
 // job run, job validate, job plan: what takes a job file.
 #include "base/clock.h"
 #include "base/strings.h"
+#include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/job_file.h"
 #include "cli/job/job_run_wait.h"
@@ -49,7 +50,7 @@ int job_run(Invocation& in) {
     cluster::JobRegisterRequest request;
     auto& job = *request.mutable_job();
     if (auto read = read_job_file(in, in.args[0], job, *request.mutable_submission()); !read)
-        return fail_text(in, read.error().message());
+        return fail_text(in, read.error());
     if (in.given("consul-namespace")) job.set_consul_namespace(in.text("consul-namespace"));
     if (in.on("output")) return print_job_json(in, job);
     if (in.on("wait")) {
@@ -76,7 +77,7 @@ int job_run(Invocation& in) {
     cluster::JobRegisterResponse response;
     if (auto sent = client->put_message("/v1/jobs", request, response); !sent) {
         auto conflict = conflict_of(sent.error().message());
-        if (conflict.empty()) return fail(in, "Error submitting job: {}", sent.error().message());
+        if (conflict.empty()) return fail(in, "Error submitting job: {}", sent.error());
         in.io.error_line(conflict);
         return fail(in, "Job not updated");
     }
@@ -101,8 +102,7 @@ int job_run(Invocation& in) {
 int job_validate(Invocation& in) {
     model::Job job;
     model::JobSubmission submission;
-    if (auto read = read_job_file(in, in.args[0], job, submission); !read)
-        return fail_text(in, read.error().message());
+    if (auto read = read_job_file(in, in.args[0], job, submission); !read) return fail_text(in, read.error());
     auto client = make_client_for(in, job);
     if (!client) return kExitPlanError;
     cluster::JobPlanRequest request;
@@ -112,9 +112,9 @@ int job_validate(Invocation& in) {
     auto asked = client->put_message("/v1/validate/job", request, response);
     if (!asked) {
         // Without an agent the job itself can still be checked.
-        in.io.warn_line(fmt::format(
-            "The driver configuration was not validated, because the request to the agent failed.\n{}\n",
-            asked.error().message()));
+        print_warning(
+            in, "The driver configuration was not validated, because the request to the agent failed.\n{}\n",
+            asked.error());
         response.set_warnings(model::format_warnings(model::job_warnings(job)));
         model::canonicalize(job);
         if (auto valid = model::validate(job); !valid) response.set_error(valid.error().message());
@@ -221,7 +221,7 @@ int job_plan(Invocation& in) {
     model::JobSubmission submission;
     auto& job = *request.mutable_job();
     auto read = read_job_file(in, in.args[0], job, submission);
-    if (!read) return fail_text(in, read.error().message()), kExitPlanError;
+    if (!read) return fail_text(in, read.error()), kExitPlanError;
     auto client = make_client_for(in, job);
     if (!client) return kExitPlanError;
     add_config_places(in.args[0], submission, *request.mutable_config_places());
@@ -231,13 +231,13 @@ int job_plan(Invocation& in) {
     model::json::EncodeOptions encode;
     encode.view = model::json::View::Api;
     if (const auto known = client->check_agent_knows(request); !known)
-        return fail(in, "Error during plan: {}", known.error().message()), kExitPlanError;
+        return fail(in, "Error during plan: {}", known.error()), kExitPlanError;
     auto reply = client->put(job_path(job.id().empty() ? "-" : job.id(), "/plan"),
                              model::json::encode(request, encode));
-    if (!reply) return fail(in, "Error during plan: {}", reply.error().message()), kExitPlanError;
+    if (!reply) return fail(in, "Error during plan: {}", reply.error()), kExitPlanError;
     cluster::JobPlanResponse plan;
     if (auto decoded = model::json::decode(reply->body, plan); !decoded)
-        return fail(in, "Error during plan: {}", decoded.error().message()), kExitPlanError;
+        return fail(in, "Error during plan: {}", decoded.error()), kExitPlanError;
     int code = changes_allocs(plan) ? 1 : 0;
     if (in.on("json-output") || in.given("t")) {
         auto value = in.given("t") ? print_template(in, reply->body) : kExitOk;

@@ -113,7 +113,7 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
         if (auto got =
                 retry_while_unavailable([&] { return job.Clear(), client.get_message(job_path(id), job); });
             !got)
-            return fail(in, "Error reading job {}: {}", quoted(id), got.error().message());
+            return fail(in, "Error reading job {}: {}", quoted(id), got.error());
         if (job.stop() || job.job_modify_index() != modify_index)
             return fail(in, "Job {} was {} after it was submitted", quoted(id),
                         job.stop() ? "stopped" : "changed");
@@ -124,11 +124,11 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
         auto reply = retry_while_unavailable([&] { return client.get(job_path(id, "/allocations"), query); });
         auto allocs = reply ? read_list<model::AllocationListStub>(reply->body)
                             : Result<std::vector<model::AllocationListStub>>(reply.error());
-        if (!allocs) return fail(in, "Error reading allocations: {}", allocs.error().message());
+        if (!allocs) return fail(in, "Error reading allocations: {}", allocs.error());
         index = reply->index();
         const auto run = get_run(client, id, false);
         if (!run && run.error().code() != Code::NotFound && run.error().code() != Code::Unimplemented)
-            return fail(in, "Error reading the outcome of job {}: {}", quoted(id), run.error().message());
+            return fail(in, "Error reading the outcome of job {}: {}", quoted(id), run.error());
         const bool ended = dead && (!run || run->ended());
         const auto progress = run ? progress_of(*run) : progress_of(job, *allocs);
         if (!failure_shown) {

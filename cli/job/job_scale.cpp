@@ -44,7 +44,7 @@ int job_scale(Invocation& in) {
     std::string group = in.args.size() == 3 ? in.args[1] : "";
     if (group.empty()) {
         const auto status = scale_status(*client, *name);
-        if (!status) return fail(in, "Error querying job: {}", status.error().message());
+        if (!status) return fail(in, "Error querying job: {}", status.error());
         std::vector<std::string> groups;
         for (const auto& [known, ignored] : status->task_groups()) groups.push_back(known);
         std::sort(groups.begin(), groups.end());
@@ -63,7 +63,7 @@ int job_scale(Invocation& in) {
     cluster::JobRegisterResponse response;
     const auto sent = client->put_message(job_path(name->id, "/scale"), request, response,
                                           {{"namespace", name->namespace_name}});
-    if (!sent) return fail(in, "Error submitting scaling request: {}", sent.error().message());
+    if (!sent) return fail(in, "Error submitting scaling request: {}", sent.error());
     print_warnings(in, response.warnings());
     // Periodic and parameterized jobs get no evaluation.
     if (response.eval_id().empty())
@@ -78,7 +78,7 @@ int job_scaling_events(Invocation& in) {
     const auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");
     if (!name) return kExitError;
     const auto status = scale_status(*client, *name);
-    if (!status) return fail(in, "Error listing scaling events: {}", status.error().message());
+    if (!status) return fail(in, "Error listing scaling events: {}", status.error());
     struct Event {
         std::string group;
         const model::ScalingEvent* event;
@@ -114,10 +114,10 @@ int scaling_policy_list(Invocation& in) {
     if (!client) return kExitError;
     const auto reply =
         client->get("/v1/scaling/policies", {{"job", in.text("job")}, {"type", in.text("type")}});
-    if (!reply) return fail(in, "Error listing scaling policies: {}", reply.error().message());
+    if (!reply) return fail(in, "Error listing scaling policies: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     const auto policies = read_list<model::ScalingPolicy>(reply->body);
-    if (!policies) return fail(in, "Error listing scaling policies: {}", policies.error().message());
+    if (!policies) return fail(in, "Error listing scaling policies: {}", policies.error());
     in.io.line(policies_table(*policies, id_length(in)));
     return kExitOk;
 }
@@ -133,7 +133,7 @@ int scaling_policy_info(Invocation& in) {
         return fail(in, "Prefix matched multiple scaling policies\n\n{}", policies_table(*found, kFullId));
     model::ScalingPolicy policy;
     if (auto got = client->get_message("/v1/scaling/policy/" + found->front().id(), policy); !got)
-        return fail(in, "Error querying scaling policy: {}", got.error().message());
+        return fail(in, "Error querying scaling policy: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(policy));
     in.io.line(key_values({{"ID", limit_id(policy.id(), id_length(in))},
                            {"Enabled", true_or_false(policy.enabled())},

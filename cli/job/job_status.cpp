@@ -66,15 +66,15 @@ class JobStatus {
 
 int JobStatus::list() {
     auto reply = client_.get("/v1/jobs");
-    if (!reply) return fail(in_, "Error querying jobs: {}", reply.error().message());
+    if (!reply) return fail(in_, "Error querying jobs: {}", reply.error());
     auto jobs = read_list<model::JobListStub>(reply->body);
-    if (!jobs) return fail(in_, "Error querying jobs: {}", jobs.error().message());
+    if (!jobs) return fail(in_, "Error querying jobs: {}", jobs.error());
     if (json()) {
         std::string out = "[";
         for (const auto& job : *jobs) {
             Error error;
             auto text = one_as_json(job.id(), job.namespace_(), error);
-            if (text.empty()) return fail(in_, "Error querying jobs: {}", error.message());
+            if (text.empty()) return fail(in_, "Error querying jobs: {}", error);
             out += (out.size() > 1 ? "," : "") + text;
         }
         return print_data(in_, out + "]");
@@ -110,7 +110,7 @@ std::string JobStatus::one_as_json(const std::string& id, const std::string& nam
 bool JobStatus::fetch(const JobName& name, JobFacts& facts) {
     const auto query = scope(name.namespace_name);
     auto failed = [&](std::string_view what, const Error& error) {
-        return fail(in_, "Error querying {}: {}", what, error.message()), false;
+        return fail(in_, "Error querying {}: {}", what, error), false;
     };
     if (auto got = client_.get_message(job_path(name.id), facts.job, query); !got)
         return failed("job", got.error());
@@ -377,7 +377,7 @@ int JobStatus::show(const JobName& name) {
     if (json()) {
         Error error;
         auto text = one_as_json(name.id, name.namespace_name, error);
-        if (text.empty()) return fail(in_, "Error querying job: {}", error.message());
+        if (text.empty()) return fail(in_, "Error querying job: {}", error);
         return print_data(in_, "[" + text + "]");
     }
     JobFacts facts;

@@ -29,7 +29,7 @@ int stop_one(Invocation& in, api::Client& client, const std::string& wanted) {
     auto reply = client.erase(job_path(name->id), query);
     cluster::JobDeregisterResponse response;
     auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
-    if (!done) return fail(in, "Error deregistering job with id {} err: {}", wanted, done.error().message());
+    if (!done) return fail(in, "Error deregistering job with id {} err: {}", wanted, done.error());
     // Of a detached stop, and of periodic and parameterized jobs, nothing is left to follow.
     if (response.eval_id().empty()) return kExitOk;
     if (in.on("detach")) {
@@ -58,7 +58,7 @@ int job_eval(Invocation& in) {
     cluster::JobRegisterResponse response;
     auto sent = client->put_message(job_path(name->id, "/evaluate"), request, response,
                                     {{"namespace", name->namespace_name}});
-    if (!sent) return fail(in, "Error evaluating job: {}", sent.error().message());
+    if (!sent) return fail(in, "Error evaluating job: {}", sent.error());
     if (in.on("detach")) {
         in.io.line(fmt::format("Created eval ID: {} ", quoted(limit_id(response.eval_id(), id_length(in)))));
         return kExitOk;
@@ -76,7 +76,7 @@ int job_revert(Invocation& in) {
         cluster::JobVersionsResponse kept;
         auto got =
             client->get_message(job_path(name->id, "/versions"), kept, {{"namespace", name->namespace_name}});
-        if (!got) return fail(in, "Error retrieving job versions: {}", got.error().message());
+        if (!got) return fail(in, "Error retrieving job versions: {}", got.error());
         for (const auto& job : kept.versions())
             if (job.has_version_tag() && job.version_tag().name() == in.args[1]) version = job.version();
         if (!version)
@@ -92,7 +92,7 @@ int job_revert(Invocation& in) {
     cluster::JobRegisterResponse response;
     auto sent = client->put_message(job_path(name->id, "/revert"), request, response,
                                     {{"namespace", name->namespace_name}});
-    if (!sent) return fail(in, "Error reverting job: {}", sent.error().message());
+    if (!sent) return fail(in, "Error reverting job: {}", sent.error());
     print_warnings(in, response.warnings());
     if (response.eval_id().empty())
         in.io.line(fmt::format("Reverted job {} to version {}", quoted(name->id), *version));
@@ -104,7 +104,7 @@ int show_source(Invocation& in, api::Client& client, const JobName& name, uint64
     model::JobSubmission submission;
     auto got = client.get_message(job_path(name.id, "/submission"), submission,
                                   {{"namespace", name.namespace_name}, {"version", std::to_string(version)}});
-    if (!got) return fail(in, "Error retrieving the submitted job file: {}", got.error().message());
+    if (!got) return fail(in, "Error retrieving the submitted job file: {}", got.error());
     in.io.data_line(trim(submission.source()));
     if (!in.on("with-vars")) return kExitOk;
     std::map<std::string, std::string> variables(submission.variable_flags().begin(),
@@ -130,7 +130,7 @@ int job_inspect(Invocation& in) {
     if (!client) return kExitError;
     if (in.args.empty()) {
         auto reply = client->get("/v1/jobs");
-        if (!reply) return fail(in, "Error querying jobs: {}", reply.error().message());
+        if (!reply) return fail(in, "Error querying jobs: {}", reply.error());
         return print_data(in, reply->body);
     }
     auto name = resolve_job(in, *client, in.args[0], "Error inspecting job");
@@ -140,7 +140,7 @@ int job_inspect(Invocation& in) {
     if (in.given("version")) {
         cluster::JobVersionsResponse versions;
         if (auto got = client->get_message(job_path(name->id, "/versions"), versions, scope); !got)
-            return fail(in, "Error inspecting job: {}", got.error().message());
+            return fail(in, "Error inspecting job: {}", got.error());
         const model::Job* found = nullptr;
         for (const auto& item : versions.versions())
             if (static_cast<int64_t>(item.version()) == in.number("version")) found = &item;
@@ -149,7 +149,7 @@ int job_inspect(Invocation& in) {
                         quoted(name->id), in.number("version"));
         job = *found;
     } else if (auto got = client->get_message(job_path(name->id), job, scope); !got) {
-        return fail(in, "Error inspecting job: {}", got.error().message());
+        return fail(in, "Error inspecting job: {}", got.error());
     }
     if (in.on("hcl")) return show_source(in, *client, *name, job.version());
     // With -json or -t it is the job itself; else in the shape that `job run -json` takes.
@@ -171,10 +171,10 @@ int job_history(Invocation& in) {
     if (by_tag) query.emplace_back("diff_tag", in.text("diff-tag"));
     if (by_version) query.emplace_back("diff_version", in.text("diff-version"));
     auto reply = client->get(job_path(name->id, "/versions"), query);
-    if (!reply) return fail(in, "Error retrieving job versions: {}", reply.error().message());
+    if (!reply) return fail(in, "Error retrieving job versions: {}", reply.error());
     cluster::JobVersionsResponse versions;
     if (auto decoded = model::json::decode(reply->body, versions); !decoded)
-        return fail(in, "Error retrieving job versions: {}", decoded.error().message());
+        return fail(in, "Error retrieving job versions: {}", decoded.error());
     const bool all = !in.given("version");
     if (wants_data(in) && all) return print_data(in, model::json::encode_list(versions.versions()));
     // Each has a diff but the one they are compared with; without one named, that is the oldest.
@@ -215,10 +215,10 @@ int job_allocs(Invocation& in) {
     if (!name) return kExitError;
     api::QueryParams query = {{"namespace", name->namespace_name}, {"all", in.on("all") ? "true" : "false"}};
     auto reply = client->get(job_path(name->id, "/allocations"), query);
-    if (!reply) return fail(in, "Error retrieving allocations: {}", reply.error().message());
+    if (!reply) return fail(in, "Error retrieving allocations: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     auto allocs = read_list<model::AllocationListStub>(reply->body);
-    if (!allocs) return fail(in, "Error retrieving allocations: {}", allocs.error().message());
+    if (!allocs) return fail(in, "Error retrieving allocations: {}", allocs.error());
     in.io.line(allocs_table(*allocs, {id_length(in) == kFullId, in.io.clock(), true}));
     return kExitOk;
 }
@@ -231,21 +231,21 @@ int job_deployments(Invocation& in) {
     api::QueryParams query = {{"namespace", name->namespace_name}, {"all", in.on("all") ? "true" : "false"}};
     if (in.on("latest")) {
         auto reply = client->get(job_path(name->id, "/deployment"), query);
-        if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error().message());
+        if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error());
         if (wants_data(in)) return print_data(in, reply->body);
         if (trim(reply->body) == "null") return in.io.line("No deployment found"), kExitOk;
         model::Deployment deployment;
         if (auto decoded = model::json::decode(reply->body, deployment); !decoded)
-            return fail(in, "Error retrieving deployments: {}", decoded.error().message());
+            return fail(in, "Error retrieving deployments: {}", decoded.error());
         in.io.line(
             deployment_text(deployment, {id_length(in) == kFullId, in.io.clock()}, in.io.bold("Deployed")));
         return kExitOk;
     }
     auto reply = client->get(job_path(name->id, "/deployments"), query);
-    if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error().message());
+    if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     auto deployments = read_list<model::Deployment>(reply->body);
-    if (!deployments) return fail(in, "Error retrieving deployments: {}", deployments.error().message());
+    if (!deployments) return fail(in, "Error retrieving deployments: {}", deployments.error());
     in.io.line(deployments_table(*deployments, id_length(in)));
     return kExitOk;
 }

@@ -22,7 +22,7 @@ int job_start(Invocation& in) {
     cluster::JobRegisterRequest request;
     auto& job = *request.mutable_job();
     if (auto got = client->get_message(job_path(name->id), job, scope); !got)
-        return fail(in, "Error querying job: {}", got.error().message());
+        return fail(in, "Error querying job: {}", got.error());
     if (!job.stop())
         return fail(in, "Job {} is not stopped. To restart its tasks, run `drover job restart`",
                     quoted(name->id));
@@ -46,7 +46,7 @@ int job_start(Invocation& in) {
         *request.mutable_submission() = std::move(submission);
     cluster::JobRegisterResponse response;
     if (auto sent = client->put_message("/v1/jobs", request, response, scope); !sent)
-        return fail(in, "Error starting job: {}", sent.error().message());
+        return fail(in, "Error starting job: {}", sent.error());
     print_warnings(in, response.warnings());
     if (response.eval_id().empty() || in.on("detach")) in.io.line("Job start successful");
     return follow(in, *client, response.eval_id());
@@ -62,13 +62,13 @@ int job_tag_apply(Invocation& in) {
     const api::QueryParams scope = {{"namespace", name->namespace_name}};
     model::Job job;
     if (auto got = client->get_message(job_path(name->id), job, scope); !got)
-        return fail(in, "Error querying job: {}", got.error().message());
+        return fail(in, "Error querying job: {}", got.error());
     cluster::JobTagRequest request;
     request.set_version(in.given("version") ? static_cast<uint64_t>(in.number("version")) : job.version());
     request.set_description(in.text("description"));
     cluster::JobTagResponse response;
     if (auto sent = client->put_message(tag_path(*name, in.text("name")), request, response, scope); !sent)
-        return fail(in, "Error tagging job version: {}", sent.error().message());
+        return fail(in, "Error tagging job version: {}", sent.error());
     in.io.line(fmt::format("Job version {} tagged with name {}", request.version(), quoted(response.name())));
     return kExitOk;
 }
@@ -81,7 +81,7 @@ int job_tag_unset(Invocation& in) {
     if (!name) return kExitError;
     if (auto sent = client->erase(tag_path(*name, in.text("name")), {{"namespace", name->namespace_name}});
         !sent)
-        return fail(in, "Error removing the tag: {}", sent.error().message());
+        return fail(in, "Error removing the tag: {}", sent.error());
     in.io.line(fmt::format("Tag {} removed from job {}", quoted(in.text("name")), quoted(name->id)));
     return kExitOk;
 }

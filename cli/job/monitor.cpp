@@ -67,14 +67,14 @@ bool EvalMonitor::poll(const std::string& eval_id, model::Evaluation& eval) {
                            seen_.index > 0 ? query : api::QueryParams());
     });
     auto read = reply ? model::json::decode(reply->body, eval) : Status(reply.error());
-    if (!read) return fail(in_, "Error reading evaluation: {}", read.error().message()), false;
+    if (!read) return fail(in_, "Error reading evaluation: {}", read.error()), false;
     bool same = reply->index() == seen_.index;
     seen_.index = reply->index();
     auto allocs = retry_while_unavailable([&] {
         return get_list<model::AllocationListStub>(client_,
                                                    fmt::format("/v1/evaluation/{}/allocations", eval_id));
     });
-    if (!allocs) return fail(in_, "Error reading allocations: {}", allocs.error().message()), false;
+    if (!allocs) return fail(in_, "Error reading allocations: {}", allocs.error()), false;
     show_changes(eval, *allocs);
     // A server without blocking queries would be asked as fast as it answers.
     if (same && !model::eval_terminal(eval.status()))
@@ -209,7 +209,7 @@ int EvalMonitor::run(std::string eval_id) {
         } while (!model::eval_terminal(eval.status()));
         show_end(eval);
         const auto released = await_dependencies(eval);
-        if (!released) return fail_text(in_, released.error().message());
+        if (!released) return fail_text(in_, released.error());
         if (!released->empty()) eval.set_next_eval(*released);
         if (eval.next_eval().empty()) break;
         if (eval.wait() > 0)
@@ -233,7 +233,7 @@ int EvalMonitor::run(std::string eval_id) {
     }
     headline(fmt::format("Monitoring deployment {}", id(seen_.deployment)));
     auto status = monitor_deployment(in_, client_, seen_.deployment, "    ");
-    if (!status) return fail(in_, "Error monitoring deployment: {}", status.error().message());
+    if (!status) return fail(in_, "Error monitoring deployment: {}", status.error());
     // What could not be placed at first was placed by the time a deployment succeeds.
     return *status == model::kDeploymentSuccessful ? kExitOk : kExitError;
 }

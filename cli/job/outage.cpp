@@ -22,7 +22,7 @@ Status retry_through_outage(const std::function<Status()>& read,
         if (status || !is_transient_error(status.error())) return status;
         if (!warned)
             report(fmt::format("The connection is lost, but the run continues; retrying ({})",
-                               plain_error(status.error())));
+                               plain_error(status.error()).message()));
         std::this_thread::sleep_for(std::chrono::seconds(1));
     }
 }

@@ -1,26 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/job/plain_error.h"
 
+#include "api/client/request_failure.h"
 #include "base/strings.h"
 #include "cli/framework/error_text.h"
 
 namespace drover::cli {
 
-std::string plain_error(const Error& error, std::string_view capability) {
-    const std::string text = without_status(error.message());
+bool is_plain_denial(const Error& error) {
+    const auto* response = error.detail<api::ErrorResponse>();
+    return response && response->body == "Permission denied";
+}
+
+Error plain_error(Error error, std::string_view capability) {
+    const std::string text = without_status(error);
     if (text == "Permission denied")
-        return fmt::format(
+        return std::move(error).with_message(fmt::format(
             "Permission denied: this needs a valid token with the capability {} in the namespace. Check the "
             "token with `drover acl token self`, and DROVER_NAMESPACE",
-            capability);
+            capability));
     std::vector<std::string> findings;
     for (const auto& line : split(text, '\n')) {
         auto finding = trim(line);
         if (finding.starts_with("* ")) finding.remove_prefix(2);
         if (!finding.empty() && !finding.ends_with(" occurred:")) findings.emplace_back(finding);
     }
-    if (findings.empty() || error.message().ends_with(" ()")) return error.message();
-    return join(findings, "; ");
+    const auto* response = error.detail<api::ErrorResponse>();
+    if (findings.empty() || (response && response->body.empty())) return error;
+    return std::move(error).with_message(join(findings, "; "));
 }
 
 }  // namespace drover::cli

@@ -8,8 +8,11 @@
 
 namespace drover::cli {
 
-// Returns the server's own message on one line, without the HTTP status. Adds the next step if the agent
+// Whether the agent refused the token without a reason.
+bool is_plain_denial(const Error& error);
+
+// Leaves the server's own message on one line, without the HTTP status. Adds the next step if the agent
 // refused the token without a reason: `capability` is what the request needs.
-std::string plain_error(const Error& error, std::string_view capability = "read-job");
+Error plain_error(Error error, std::string_view capability = "read-job");
 
 }  // namespace drover::cli

@@ -54,11 +54,11 @@ int show_batch_queue(Invocation& in) {
     if (!client) return kExitError;
     const auto& ns = client->options().namespace_name;
     const auto reply = client->get("/v1/queue", {{"namespace", ns.empty() ? "*" : ns}});
-    if (!reply) return fail(in, "Error querying the queue: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying the queue: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     cluster::QueueStatus queue;
     if (auto decoded = model::json::decode(reply->body, queue); !decoded)
-        return fail(in, "Error querying the queue: {}", decoded.error().message());
+        return fail(in, "Error querying the queue: {}", decoded.error());
     if (queue.jobs().empty()) warn_of_unknown_namespace(in, *client);
     in.io.line(queue.jobs().empty() ? "No batch jobs are waiting" : queued_jobs_table(queue, in.io.clock()));
     int64_t omitted = -queue.jobs_size();

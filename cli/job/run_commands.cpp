@@ -51,7 +51,7 @@ std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, Ru
     ref = {in.args[0], {}};
     auto run = get_run(client, ref.job_id, brief);
     const auto unknown = [&] { return !run && run.error().code() == Code::NotFound; };
-    if (unknown() && !parsed) return fail_text(in, parsed.error().message()), std::nullopt;
+    if (unknown() && !parsed) return fail_text(in, parsed.error()), std::nullopt;
     if (unknown() && !parsed->indexes.empty()) {
         ref = *parsed;
         run = get_run(client, ref.job_id, brief);
@@ -59,7 +59,7 @@ std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, Ru
     if (unknown()) {
         const auto match = find_run_by_prefix(client, ref.job_id, in.io.clock());
         if (!match && match.error().code() == Code::AlreadyExists)
-            return fail_text(in, match.error().message()), std::nullopt;
+            return fail_text(in, match.error()), std::nullopt;
         if (match) ref.job_id = match->job_id();
         run = match ? get_run(client, ref.job_id, brief) : match;
         if (match && unknown())
@@ -80,7 +80,7 @@ int show_run(Invocation& in, api::Client& client) {
     const auto whole = find_named_run(in, client, ref, false);
     if (!whole) return kExitError;
     const auto run = select_indexes(*whole, ref.indexes);
-    if (!run) return fail_text(in, run.error().message());
+    if (!run) return fail_text(in, run.error());
     if (wants_data(in)) return print_data(in, model::json::encode(*run));
     KeyValues pairs = {{"ID", run->job_id()}, {"Namespace", run->namespace_()}};
     std::ranges::move(run_facts(*run), std::back_inserter(pairs));

@@ -29,7 +29,7 @@ int show_migration_status(Invocation& in) {
     if (!client) return kExitError;
     cluster::MigrationStatus status;
     if (auto got = client->get_message("/v1/operator/migration", status); !got)
-        return fail(in, "Error querying the migration: {}", got.error().message());
+        return fail(in, "Error querying the migration: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(status));
     if (status.on_hold())
         print_hold(in, status);
@@ -45,7 +45,7 @@ int release_migration(Invocation& in) {
     request.set_force(in.on("force"));
     cluster::MigrationWriteResponse response;
     if (auto put = client->put_message("/v1/operator/migration/release", request, response); !put)
-        return fail(in, "Error releasing the cluster: {}", put.error().message());
+        return fail(in, "Error releasing the cluster: {}", put.error());
     in.io.line("The cluster is released");
     // Operators pause Nomad's scheduler for the snapshot, and that setting is imported too.
     cluster::SchedulerConfigResponse config;

@@ -32,10 +32,11 @@ Status announce_return(api::ClientOptions options, const agent::Identity& node) 
     cluster::MigrationWriteResponse response;
     auto sent = client.put_message("/v1/operator/migration/return", request, response);
     if (sent || sent.error().code() == Code::InvalidArgument) return sent;
-    return make_error(sent.error().code(),
-                      "cannot confirm that the cluster is on hold: {}\nPass the -address of a drover server, "
-                      "or -offline if none runs.",
-                      sent.error().message());
+    return Error(sent.error())
+        .with_message(fmt::format(
+            "cannot confirm that the cluster is on hold: {}\nPass the -address of a drover server, "
+            "or -offline if none runs.",
+            sent.error().message()));
 }
 
 }  // namespace
@@ -46,10 +47,10 @@ int run_migrate_node(Invocation& in) {
     log::set_level(log::Level::Warn);
     std::vector<std::string> files;
     const auto config = read_node_config(in, files);
-    if (!config) return fail(in, "Error loading the configuration: {}", config.error().message());
+    if (!config) return fail(in, "Error loading the configuration: {}", config.error());
     const auto moved = migrate::move_node(*config, daemon::plugin_blocks(*config, files),
                                           in.text("nomad-data-dir"), in.on("dry-run"));
-    if (!moved) return fail(in, "Error moving the node: {}", moved.error().message());
+    if (!moved) return fail(in, "Error moving the node: {}", moved.error());
     for (const auto& warning : moved->warnings) in.io.warn_line("Warning: " + warning);
     if (in.on("dry-run") && !moved->start_problems.empty())
         return fail(in,
@@ -75,7 +76,7 @@ int run_migrate_back(Invocation& in) {
     log::set_level(log::Level::Error);
     std::vector<std::string> files;
     const auto config = read_node_config(in, files);
-    if (!config) return fail(in, "Error loading the configuration: {}", config.error().message());
+    if (!config) return fail(in, "Error loading the configuration: {}", config.error());
     const auto client = make_client(in);
     if (!client) return kExitError;
     const auto announce = [&](const agent::Identity& node) {
@@ -83,7 +84,7 @@ int run_migrate_back(Invocation& in) {
     };
     const auto stopped =
         migrate::return_node(*config, {daemon::plugin_blocks(*config, files), in.on("force"), announce});
-    if (!stopped) return fail(in, "Error returning the node: {}", stopped.error().message());
+    if (!stopped) return fail(in, "Error returning the node: {}", stopped.error());
     for (const auto& id : *stopped)
         in.io.line(fmt::format("Stopped task {}, which drover had started. Nomad will start it again.", id));
     in.io.line("The node is ready for Nomad. Disable drover's service, and start Nomad's agent.");

@@ -50,14 +50,14 @@ std::optional<migrate::Import> load_import(Invocation& in) {
         auto data = query_nomad(*client);
         if (!data) {
             fail(in, "Error querying Nomad: {}\n-address needs running Nomad servers and a management token.",
-                 data.error().message());
+                 data.error());
             return std::nullopt;
         }
         api = std::move(*data);
     }
     auto imported = migrate::import_snapshot(in.text("snapshot"), api, in.io.clock());
     if (imported) return std::move(*imported);
-    fail(in, "Error reading the snapshot: {}", imported.error().message());
+    fail(in, "Error reading the snapshot: {}", imported.error());
     return std::nullopt;
 }
 
@@ -119,14 +119,13 @@ int check_migration(Invocation& in) {
     std::vector<migrate::NamedConfig> configs;
     for (const auto& path : in.list("config")) {
         auto config = load_nomad_config(path, report);
-        if (!config)
-            return fail(in, "Error loading configuration from {}: {}", path, config.error().message());
+        if (!config) return fail(in, "Error loading configuration from {}: {}", path, config.error());
         configs.push_back(std::move(*config));
     }
     migrate::run_preflight(imported->state, configs, report);
     const auto clients = client_setups(configs);
     if (const auto checked = migrate::check_job_starts(imported->state, clients, report); !checked)
-        return fail(in, "Error checking whether the tasks could start: {}", checked.error().message());
+        return fail(in, "Error checking whether the tasks could start: {}", checked.error());
     print_import(in, *imported);
     if (!report.safe())
         in.io.line("The move is not safe. Resolve the findings, save a new snapshot and check again.");
@@ -154,7 +153,7 @@ int import_server_state(Invocation& in) {
     if (!imported->report.losses.empty() && !in.on("force"))
         return fail(in, "Nothing was written, because data would be lost. To accept that, pass -force.");
     const auto written = migrate::write_data_dir(*imported, dir);
-    if (!written) return fail(in, "Error writing the state: {}", written.error().message());
+    if (!written) return fail(in, "Error writing the state: {}", written.error());
     in.io.line(*written ? fmt::format("Wrote the state to {}.", dir)
                         : fmt::format("{} already holds this snapshot, and was not changed.", dir));
     in.io.line(

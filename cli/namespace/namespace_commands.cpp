@@ -39,8 +39,7 @@ std::string namespaces_table(const std::vector<model::Namespace>& namespaces) {
 std::optional<model::Namespace> find_namespace(Invocation& in, api::Client& client,
                                                const std::string& typed) {
     auto namespaces = get_list<model::Namespace>(client, "/v1/namespaces", {{"prefix", typed}});
-    if (!namespaces)
-        return fail(in, "Error retrieving namespaces: {}", namespaces.error().message()), std::nullopt;
+    if (!namespaces) return fail(in, "Error retrieving namespaces: {}", namespaces.error()), std::nullopt;
     for (auto& one : *namespaces)
         if (one.name() == typed || namespaces->size() == 1) return std::move(one);
     if (namespaces->empty())
@@ -125,19 +124,19 @@ int namespace_apply(Invocation& in) {
     if (!client) return kExitError;
     model::Namespace one;
     if (auto read = read_namespace(in, *client, one); !read)
-        return fail(in, "Error reading namespace: {}", read.error().message());
+        return fail(in, "Error reading namespace: {}", read.error());
     // The check also keeps an older server from silently dropping these settings.
     std::vector<std::string> refusals;
     if (in.on("dry-run") || !one.isolation().empty() || one.max_priority() != 0 || one.has_runs()) {
         auto found = find_refusals(*client, one);
-        if (!found) return fail(in, "Error checking namespace: {}", found.error().message());
+        if (!found) return fail(in, "Error checking namespace: {}", found.error());
         refusals = std::move(*found);
     }
     if (in.on("dry-run")) return show_dry_run(in, one.name(), refusals);
     if (const auto known = client->check_agent_knows(one); !known)
-        return fail(in, "Error applying namespace: {}", known.error().message());
+        return fail(in, "Error applying namespace: {}", known.error());
     if (auto reply = client->put("/v1/namespace", model::json::encode(one)); !reply)
-        return fail(in, "Error applying namespace: {}", reply.error().message());
+        return fail(in, "Error applying namespace: {}", reply.error());
     in.io.line(fmt::format("Successfully applied namespace {}!", quoted(one.name())));
     if (!refusals.empty())
         in.io.warn_line("These jobs keep running, but get no new allocations until they are changed:");
@@ -149,7 +148,7 @@ int namespace_delete(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (auto reply = client->erase("/v1/namespace/" + api::escape_segment(in.args[0])); !reply)
-        return fail(in, "Error deleting namespace: {}", reply.error().message());
+        return fail(in, "Error deleting namespace: {}", reply.error());
     in.io.line(fmt::format("Successfully deleted namespace {}!", quoted(in.args[0])));
     return kExitOk;
 }
@@ -165,10 +164,10 @@ int namespace_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto reply = client->get("/v1/namespaces");
-    if (!reply) return fail(in, "Error retrieving namespaces: {}", reply.error().message());
+    if (!reply) return fail(in, "Error retrieving namespaces: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     auto namespaces = read_list<model::Namespace>(reply->body);
-    if (!namespaces) return fail(in, "Error retrieving namespaces: {}", namespaces.error().message());
+    if (!namespaces) return fail(in, "Error retrieving namespaces: {}", namespaces.error());
     in.io.line(namespaces->empty() ? "No namespaces found" : namespaces_table(*namespaces));
     return kExitOk;
 }
@@ -231,7 +230,7 @@ int namespace_status(Invocation& in) {
     if (one->quota().empty()) return kExitOk;
     model::QuotaSpec quota;
     if (auto got = client->get_message("/v1/quota/" + api::escape_segment(one->quota()), quota); !got)
-        return fail(in, "Error retrieving quota spec: {}", got.error().message());
+        return fail(in, "Error retrieving quota spec: {}", got.error());
     return show_limits(in, *client, quota);
 }
 

@@ -68,7 +68,7 @@ std::string quotas_table(const std::vector<model::QuotaSpec>& quotas) {
 // Resolves a name or a unique prefix. Prints an error and returns nullopt otherwise.
 std::optional<model::QuotaSpec> find_quota(Invocation& in, api::Client& client, const std::string& typed) {
     auto quotas = get_list<model::QuotaSpec>(client, "/v1/quotas", {{"prefix", typed}});
-    if (!quotas) return fail(in, "Error retrieving quota: {}", quotas.error().message()), std::nullopt;
+    if (!quotas) return fail(in, "Error retrieving quota: {}", quotas.error()), std::nullopt;
     for (auto& quota : *quotas)
         if (quota.name() == typed || quotas->size() == 1) return std::move(quota);
     if (quotas->empty())
@@ -94,13 +94,13 @@ void warn_of_unknown_regions(Invocation& in, api::Client& client, const model::Q
 int quota_apply(Invocation& in) {
     model::QuotaSpec quota;
     if (auto read = read_spec_file(in, in.args[0], quota); !read)
-        return fail(in, "Error parsing quota specification: {}", read.error().message());
+        return fail(in, "Error parsing quota specification: {}", read.error());
     auto client = make_client(in);
     if (!client) return kExitError;
     if (const auto known = client->check_agent_knows(quota); !known)
-        return fail(in, "Error applying quota specification: {}", known.error().message());
+        return fail(in, "Error applying quota specification: {}", known.error());
     if (auto reply = client->put("/v1/quota", model::json::encode(quota)); !reply)
-        return fail(in, "Error applying quota specification: {}", reply.error().message());
+        return fail(in, "Error applying quota specification: {}", reply.error());
     in.io.line(fmt::format("Successfully applied quota specification {}!", quoted(quota.name())));
     warn_of_unknown_regions(in, *client, quota);
     return kExitOk;
@@ -110,7 +110,7 @@ int quota_delete(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (auto reply = client->erase("/v1/quota/" + api::escape_segment(in.args[0])); !reply)
-        return fail(in, "Error deleting quota: {}", reply.error().message());
+        return fail(in, "Error deleting quota: {}", reply.error());
     in.io.line(fmt::format("Successfully deleted quota {}!", quoted(in.args[0])));
     return kExitOk;
 }
@@ -120,7 +120,7 @@ int quota_init(Invocation& in) {
     const auto path = in.args.empty() ? std::string(json ? "spec.json" : "spec.hcl") : in.args[0];
     if (path_exists(path)) return fail(in, "Quota specification {} already exists", quoted(path));
     if (auto written = write_file(path, json ? kQuotaJson : kQuotaHcl, 0644); !written)
-        return fail(in, "Failed to write {}: {}", quoted(path), written.error().message());
+        return fail(in, "Failed to write {}: {}", quoted(path), written.error());
     in.io.line(fmt::format("Example quota specification written to {}", path));
     return kExitOk;
 }
@@ -141,7 +141,8 @@ int quota_inspect(Invocation& in) {
     for (const auto& [region, usage] : usages.found)
         add(found, region, [&, &usage = usage](std::string& out) { out += model::json::encode(usage); });
     for (const auto& [region, why] : usages.failures)
-        add(failures, region, [&, &why = why](std::string& out) { model::json::append_quoted(out, why); });
+        add(failures, region,
+            [&, &why = why](std::string& out) { model::json::append_quoted(out, why.message()); });
     return print_data(in, fmt::format("{{\"Spec\":{},\"UsageLookupErrors\":{{{}}},\"Usages\":{{{}}}}}",
                                       model::json::encode(*quota), failures, found));
 }
@@ -150,7 +151,7 @@ int quota_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto quotas = get_list<model::QuotaSpec>(*client, "/v1/quotas");
-    if (!quotas) return fail(in, "Error retrieving quotas: {}", quotas.error().message());
+    if (!quotas) return fail(in, "Error retrieving quotas: {}", quotas.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*quotas));
     in.io.line(quotas->empty() ? "No quotas found" : quotas_table(*quotas));
     return kExitOk;

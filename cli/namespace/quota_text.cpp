@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "base/strings.h"
+#include "cli/framework/support.h"
 
 namespace drover::cli {
 namespace {
@@ -78,7 +79,7 @@ QuotaUsages usages_of(api::Client& client, const model::QuotaSpec& quota) {
         if (got)
             out.found[limit.region()] = std::move(usage);
         else
-            out.failures[limit.region()] = got.error().message();
+            out.failures[limit.region()] = got.error();
     }
     return out;
 }
@@ -117,8 +118,7 @@ int show_limits(Invocation& in, api::Client& client, const model::QuotaSpec& quo
     if (usages.failures.empty()) return kExitOk;
     in.io.error_line("\nLookup Failures");
     for (const auto& [region, why] : usages.failures)
-        in.io.error_line(
-            fmt::format("  * Failed to retrieve quota usage for region {}: {}", quoted(region), why));
+        fail(in, "  * Failed to retrieve quota usage for region {}: {}", quoted(region), why);
     return kExitError;
 }
 

@@ -12,7 +12,7 @@ namespace drover::cli {
 // A quota's usage by region. Each region is queried separately.
 struct QuotaUsages {
     std::map<std::string, model::QuotaUsage> found;
-    std::map<std::string, std::string> failures;
+    std::map<std::string, Error> failures;
 };
 QuotaUsages usages_of(api::Client& client, const model::QuotaSpec& quota);
 

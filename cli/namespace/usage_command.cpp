@@ -47,7 +47,7 @@ int show_usage_report(Invocation& in) {
         if (in.given(flag)) query.emplace_back(flag, in.text(flag));
     cluster::UsageReport report;
     if (const auto got = client->get_message("/v1/usage", report, query); !got)
-        return fail(in, "Error retrieving usage: {}", got.error().message());
+        return fail(in, "Error retrieving usage: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(report));
     if (report.rows().empty()) warn_of_unknown_namespace(in, *client);
     (in.on("csv") ? print_usage_csv : print_usage_table)(in, report);

@@ -23,7 +23,7 @@ bool cannot_move(const cluster::DrainedAllocation& alloc) {
 int preview_drain(Invocation& in, api::Client& client, const std::string& node_id) {
     cluster::DrainPlan plan;
     if (const auto read = read_drain_plan(client, node_id, plan); !read)
-        return fail(in, "Error planning the drain: {}", read.error().message());
+        return fail(in, "Error planning the drain: {}", read.error());
     std::vector<Row> rows = {{"ID", "Namespace", "Name", "Action", "Effect"}};
     for (const auto& alloc : plan.allocations()) {
         const bool stays = in.on("ignore-system") && alloc.action() == "stop";

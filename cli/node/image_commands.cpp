@@ -7,6 +7,7 @@
 #include <mutex>
 #include <thread>
 
+#include "api/client/request_failure.h"
 #include "api/exec/exec_frames.h"
 #include "base/json.h"
 #include "base/strings.h"
@@ -94,13 +95,16 @@ class ImageNodes {
     }
 
     // Returns true if the agent or the node does not have the route.
-    static bool is_unknown_route(const Error& error) { return error.message().ends_with("code: 404 ()"); }
+    static bool is_unknown_route(const Error& error) {
+        const auto* response = error.detail<api::ErrorResponse>();
+        return response && response->status == 404 && response->body.empty();
+    }
 
  private:
     bool select_pool(api::Client& client, const std::string& pool) {
         const auto all = get_list<model::NodeListStub>(client, "/v1/nodes");
         if (!all) {
-            fail(in_, "Error querying nodes: {}", all.error().message());
+            fail(in_, "Error querying nodes: {}", all.error());
             return false;
         }
         for (const auto& stub : *all) {
@@ -122,13 +126,15 @@ class ImageNodes {
         return node.name.empty() ? "" : fmt::format("{} ({}): ", node.name, limit_id(node.id, kShortId));
     }
 
-    static std::string explain(const Error& error) {
+    static Error explain(const Error& error) {
         if (is_unknown_route(error))
-            return "the node or the addressed agent has no image commands; upgrade it to drover 0.3.0 or "
-                   "later";
+            return {
+                error.code(),
+                "the node or the addressed agent has no image commands; upgrade it to drover 0.3.0 or later"};
         if (error.message().find("client is not enabled on this agent") != std::string::npos)
-            return "the addressed agent is not a client; select nodes with -node or -node-pool";
-        return error.message();
+            return {error.code(),
+                    "the addressed agent is not a client; select nodes with -node or -node-pool"};
+        return error;
     }
 
     Invocation& in_;
@@ -194,7 +200,9 @@ int image_remove(Invocation& in) {
     const int code = nodes.run("removing the image", [&](api::Client& client, const auto& node) -> Status {
         const auto reply = client.erase(kImagesPath, {{"node_id", node.id}, {"image", image}});
         if (!reply) {
-            const bool absent = reply.error().message().find("404 (no image has") != std::string::npos;
+            const api::ErrorResponse* response = reply.error().template detail<api::ErrorResponse>();
+            const bool absent =
+                response && response->status == 404 && response->body.starts_with("no image has");
             return absent && !pool.empty() ? Status() : Status(reply.error());
         }
         removed = true;

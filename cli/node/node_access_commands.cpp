@@ -18,7 +18,7 @@ int node_intro_create(Invocation& in) {
     cluster::NodeTokenResponse response;
     if (auto sent = client->put_message("/v1/acl/identity/client-introduction-token", request, response);
         !sent)
-        return fail(in, "Error creating introduction token: {}", sent.error().message());
+        return fail(in, "Error creating introduction token: {}", sent.error());
     if (wants_data(in)) return print_data(in, model::json::encode(response));
     in.io.data_line(response.jwt());
     return kExitOk;
@@ -44,9 +44,9 @@ int node_identity_get(Invocation& in) {
     const auto id = resolve_node(in, *client, in.args[0]);
     if (!id) return kExitError;
     const auto reply = client->get("/v1/client/identity", {{"node_id", *id}});
-    if (!reply) return fail(in, "Error reading node identity: {}", reply.error().message());
+    if (!reply) return fail(in, "Error reading node identity: {}", reply.error());
     const auto body = model::json::parse_value(reply->body);
-    if (!body) return fail(in, "Error reading node identity: {}", body.error().message());
+    if (!body) return fail(in, "Error reading node identity: {}", body.error());
     const auto& claims = field(*body, "Claims");
     if (wants_data(in)) return print_data(in, model::json::encode_value(claims));
     in.io.line(node_claims_table(claims));
@@ -59,7 +59,7 @@ int node_identity_renew(Invocation& in) {
     const auto id = resolve_node(in, *client, in.args[0]);
     if (!id) return kExitError;
     const auto reply = client->put("/v1/client/identity/renew", "{}", {{"node_id", *id}});
-    return reply ? kExitOk : fail(in, "Error renewing node identity: {}", reply.error().message());
+    return reply ? kExitOk : fail(in, "Error renewing node identity: {}", reply.error());
 }
 
 }  // namespace

@@ -18,13 +18,13 @@ int node_config(Invocation& in) {
         api::QueryParams query;
         for (const auto& address : in.args) query.emplace_back("address", address);
         if (auto reply = client->put("/v1/agent/servers", "", query); !reply)
-            return fail(in, "Error updating server list: {}", reply.error().message());
+            return fail(in, "Error updating server list: {}", reply.error());
         in.io.line("Updated server list");
         return kExitOk;
     }
     const auto reply = client->get("/v1/agent/servers");
     const auto servers = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
-    if (!servers) return fail(in, "Error querying server list: {}", servers.error().message());
+    if (!servers) return fail(in, "Error querying server list: {}", servers.error());
     for (const auto& address : servers->list_value().values()) in.io.line(address.string_value());
     return kExitOk;
 }

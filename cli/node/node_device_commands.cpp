@@ -18,7 +18,7 @@ int node_device_clear(Invocation& in) {
         request.set_node_id(*id);
     }
     if (const auto reply = client->put("/v1/client/device/clear", model::json::encode(request)); !reply)
-        return fail(in, "Error clearing the device's fault: {}", reply.error().message());
+        return fail(in, "Error clearing the device's fault: {}", reply.error());
     in.io.line(fmt::format("Device {:?} is healthy", in.args[0]));
     return kExitOk;
 }

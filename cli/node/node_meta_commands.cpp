@@ -31,7 +31,7 @@ int node_meta_apply(Invocation& in) {
     if (!id) return kExitError;
     request.set_node_id(*id);
     const auto reply = client->put("/v1/client/metadata", model::json::encode(request));
-    return reply ? kExitOk : fail(in, "Error applying node metadata: {}", reply.error().message());
+    return reply ? kExitOk : fail(in, "Error applying node metadata: {}", reply.error());
 }
 
 std::string meta_section(const Invocation& in, std::string_view title, KeyValues pairs) {
@@ -46,7 +46,7 @@ int node_meta_read(Invocation& in) {
     if (!id) return kExitError;
     model::NodeMetaResponse node;
     if (auto got = client->get_message("/v1/client/metadata", node, {{"node_id", *id}}); !got)
-        return fail(in, "Error reading node metadata: {}", got.error().message());
+        return fail(in, "Error reading node metadata: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(node));
     KeyValues dynamic;
     for (const auto& [key, value] : node.dynamic_meta())

@@ -46,7 +46,7 @@ std::optional<model::NodePool> find_node_pool(Invocation& in, api::Client& clien
     const auto& name = in.args[0];
     const auto pools = get_list<model::NodePool>(client, "/v1/node/pools", {{"prefix", name}});
     if (!pools)
-        fail(in, "Error retrieving node pool: {}", pools.error().message());
+        fail(in, "Error retrieving node pool: {}", pools.error());
     else if (pools->empty())
         fail(in, "No node pool with prefix {:?} found", name);
     else if (pools->size() > 1 && pools->front().name() != name)  // an exact match sorts first
@@ -65,10 +65,10 @@ int list_in_pool(Invocation& in, std::string_view what, Show show) {
     if (!pool) return kExitError;
     const auto reply = client->get(
         fmt::format("/v1/node/pool/{}/{}", api::escape_segment(pool->name()), what), page_query(in));
-    if (!reply) return fail(in, "Error querying {}: {}", what, reply.error().message());
+    if (!reply) return fail(in, "Error querying {}: {}", what, reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     const auto stubs = read_list<Stub>(reply->body);
-    if (!stubs) return fail(in, "Error querying {}: {}", what, stubs.error().message());
+    if (!stubs) return fail(in, "Error querying {}: {}", what, stubs.error());
     in.io.line(stubs->empty() ? fmt::format("No {}", what) : show(*stubs, *client));
     show_next_page(in, *reply);
     return kExitOk;
@@ -78,11 +78,11 @@ int node_pool_apply(Invocation& in) {
     model::NodePoolFile file;
     const auto parsed = in.on("json") ? read_spec_file(in, in.args[0], *file.mutable_node_pool())
                                       : read_spec_file(in, in.args[0], file);
-    if (!parsed) return fail(in, "Error reading node pool: {}", parsed.error().message());
+    if (!parsed) return fail(in, "Error reading node pool: {}", parsed.error());
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto reply = client->put("/v1/node/pools", model::json::encode(file.node_pool()));
-    if (!reply) return fail(in, "Error applying node pool: {}", reply.error().message());
+    if (!reply) return fail(in, "Error applying node pool: {}", reply.error());
     in.io.line(fmt::format("Successfully applied node pool {:?}!", file.node_pool().name()));
     return kExitOk;
 }
@@ -91,7 +91,7 @@ int node_pool_delete(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto reply = client->erase("/v1/node/pool/" + api::escape_segment(in.args[0]));
-    if (!reply) return fail(in, "Error deleting node pool: {}", reply.error().message());
+    if (!reply) return fail(in, "Error deleting node pool: {}", reply.error());
     in.io.line(fmt::format("Successfully deleted node pool {:?}!", in.args[0]));
     return kExitOk;
 }
@@ -135,10 +135,10 @@ int node_pool_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto reply = client->get("/v1/node/pools", page_query(in));
-    if (!reply) return fail(in, "Error querying node pools: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying node pools: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     auto pools = read_list<model::NodePool>(reply->body);
-    if (!pools) return fail(in, "Error querying node pools: {}", pools.error().message());
+    if (!pools) return fail(in, "Error querying node pools: {}", pools.error());
     in.io.line(pools_table(*pools));
     show_next_page(in, *reply);
     return kExitOk;

@@ -20,7 +20,7 @@ int node_shutdown(Invocation& in) {
         if (refused) return *refused;
     }
     if (auto sent = client->put("/v1/agent/shutdown", ""); !sent)
-        return fail(in, "Error shutting the node down: {}", sent.error().message());
+        return fail(in, "Error shutting the node down: {}", sent.error());
     // The agent closes its HTTP listener last, so a refused connection means that the shutdown is complete.
     while (client->dial()) std::this_thread::sleep_for(std::chrono::milliseconds(100));
     in.io.line("The node is shut down. Its tasks restart when the agent is started again");

@@ -57,10 +57,10 @@ int NodeView::list() {
     auto query = page_query(in_);
     if (in_.on("os")) query.emplace_back("os", "true");
     auto reply = client_.get("/v1/nodes", query);
-    if (!reply) return fail(in_, "Error querying node status: {}", reply.error().message());
+    if (!reply) return fail(in_, "Error querying node status: {}", reply.error());
     if (wants_data(in_)) return print_data(in_, reply->body);
     auto nodes = read_list<model::NodeListStub>(reply->body);
-    if (!nodes) return fail(in_, "Error querying node status: {}", nodes.error().message());
+    if (!nodes) return fail(in_, "Error querying node status: {}", nodes.error());
     if (nodes->empty()) return in_.io.line("No nodes registered"), kExitOk;
     if (in_.on("quiet")) {
         for (const auto& node : *nodes) in_.io.line(node.id());
@@ -81,7 +81,7 @@ int NodeView::list() {
         if (in_.on("allocs")) {
             auto allocs =
                 get_list<model::Allocation>(client_, fmt::format("/v1/node/{}/allocations", node.id()));
-            if (!allocs) return fail(in_, "Error querying node allocations: {}", allocs.error().message());
+            if (!allocs) return fail(in_, "Error querying node allocations: {}", allocs.error());
             row.push_back(std::to_string(std::count_if(allocs->begin(), allocs->end(), [](const auto& a) {
                 return a.client_status() == model::kAllocClientRunning;
             })));
@@ -299,12 +299,12 @@ void NodeView::show_map(std::string_view name, const google::protobuf::Map<std::
 
 int NodeView::show(const std::string& id) {
     auto reply = client_.get("/v1/node/" + api::escape_segment(id));
-    if (!reply) return fail(in_, "Error querying node info: {}", reply.error().message());
+    if (!reply) return fail(in_, "Error querying node info: {}", reply.error());
     if (wants_data(in_)) return print_data(in_, reply->body);
     if (auto decoded = model::json::decode(reply->body, node_); !decoded)
-        return fail(in_, "Error querying node info: {}", decoded.error().message());
+        return fail(in_, "Error querying node info: {}", decoded.error());
     auto allocs = get_list<model::Allocation>(client_, fmt::format("/v1/node/{}/allocations", id));
-    if (!allocs) return fail(in_, "Error querying node allocations: {}", allocs.error().message());
+    if (!allocs) return fail(in_, "Error querying node allocations: {}", allocs.error());
     allocs_ = std::move(*allocs);
     const api::QueryParams attached = {{"type", "csi"}, {"node_id", node_.id()}, {"namespace", "*"}};
     const auto volumes = node_.csi_node_plugins().empty()

@@ -27,9 +27,9 @@ class DrainMonitor {
         while (true) {
             model::Node node;
             if (auto got = client_.get_message("/v1/node/" + id_, node); !got)
-                return fail(in_, "Error monitoring node: {}", got.error().message());
+                return fail(in_, "Error monitoring node: {}", got.error());
             auto allocs = get_list<model::Allocation>(client_, fmt::format("/v1/node/{}/allocations", id_));
-            if (!allocs) return fail(in_, "Error monitoring allocations: {}", allocs.error().message());
+            if (!allocs) return fail(in_, "Error monitoring allocations: {}", allocs.error());
             bool draining = node.has_drain_strategy();
             if (draining && !std::exchange(announced_, true))
                 line(fmt::format("Node {} drain strategy set", quoted(id_)));
@@ -99,7 +99,7 @@ std::optional<std::string> own_node_id(Invocation& in, api::Client& client) {
     auto reply = client.get("/v1/agent/self");
     auto value = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
     if (!value) {
-        fail(in, "Error querying agent: {}", value.error().message());
+        fail(in, "Error querying agent: {}", value.error());
         return std::nullopt;
     }
     const auto* at = &*value;
@@ -128,7 +128,7 @@ int node_eligibility(Invocation& in) {
     request.set_node_id(*id);
     request.set_eligibility(in.on("enable") ? "eligible" : "ineligible");
     auto sent = client->put(fmt::format("/v1/node/{}/eligibility", *id), model::json::encode(request));
-    if (!sent) return fail(in, "Error updating scheduling eligibility: {}", sent.error().message());
+    if (!sent) return fail(in, "Error updating scheduling eligibility: {}", sent.error());
     in.io.line(fmt::format("Node {} scheduling eligibility set: {} for scheduling", quoted(*id),
                            request.eligibility()));
     return kExitOk;
@@ -151,7 +151,7 @@ int node_drain(Invocation& in) {
     if (in.on("monitor")) {
         model::Node node;
         if (auto got = client->get_message("/v1/node/" + *id, node); !got)
-            return fail(in, "Error monitoring node: {}", got.error().message());
+            return fail(in, "Error monitoring node: {}", got.error());
         if (!node.has_drain_strategy()) return in.io.warn_line("No drain strategy set"), kExitOk;
         return DrainMonitor(in, *client, *id).run();
     }
@@ -179,7 +179,7 @@ int node_drain(Invocation& in) {
         (*request.mutable_meta())[item.substr(0, equals)] = item.substr(equals + 1);
     }
     auto sent = client->put(fmt::format("/v1/node/{}/drain", *id), model::json::encode(request));
-    if (!sent) return fail(in, "Error updating drain specification: {}", sent.error().message());
+    if (!sent) return fail(in, "Error updating drain specification: {}", sent.error());
     if (in.on("disable") || in.on("detach")) {
         in.io.line(fmt::format("Node {} drain strategy {}", quoted(*id), in.on("enable") ? "set" : "unset"));
         return kExitOk;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `operator autopilot` commands.
+#include "api/client/request_failure.h"
 #include "base/clock.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -19,11 +20,11 @@ int autopilot_get(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto reply = client->get(kAutopilot);
-    if (!reply) return fail(in, "Error querying Autopilot configuration: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying Autopilot configuration: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     model::AutopilotConfiguration config;
     if (auto read = model::json::decode(reply->body, config); !read)
-        return fail(in, "Error querying Autopilot configuration: {}", read.error().message());
+        return fail(in, "Error querying Autopilot configuration: {}", read.error());
     in.io.line(fmt::format(
         "CleanupDeadServers = {}\nLastContactThreshold = {}\nMaxTrailingLogs = {}\nMinQuorum = {}\n"
         "ServerStabilizationTime = {}\nEnableRedundancyZones = {}\nDisableUpgradeMigration = {}\n"
@@ -42,7 +43,7 @@ int autopilot_set(Invocation& in) {
     if (!client) return kExitError;
     model::AutopilotConfiguration config;
     if (auto got = client->get_message(kAutopilot, config); !got)
-        return fail(in, "Error querying for Autopilot configuration: {}", got.error().message());
+        return fail(in, "Error querying for Autopilot configuration: {}", got.error());
     if (in.given("cleanup-dead-servers")) config.set_cleanup_dead_servers(in.on("cleanup-dead-servers"));
     if (in.given("max-trailing-logs"))
         config.set_max_trailing_logs(static_cast<uint64_t>(in.number("max-trailing-logs")));
@@ -59,7 +60,7 @@ int autopilot_set(Invocation& in) {
         config.set_enable_custom_upgrades(in.on("enable-custom-upgrades"));
     auto reply = client->put(kAutopilot, model::json::encode(config),
                              {{"cas", std::to_string(config.modify_index())}});
-    if (!reply) return fail(in, "Error setting Autopilot configuration: {}", reply.error().message());
+    if (!reply) return fail(in, "Error setting Autopilot configuration: {}", reply.error());
     if (reply->body != "true")
         return fail_text(in, "Configuration could not be atomically updated, please try again");
     in.io.line("Configuration updated!");
@@ -72,11 +73,11 @@ int autopilot_health(Invocation& in) {
     // An unhealthy cluster responds with status 429 and a normal body.
     auto reply = client->raw({"GET", client->target("/v1/operator/autopilot/health", {}), {}, ""});
     if (reply && reply->status != 200 && reply->status != 429)
-        return fail(in, "Error querying Autopilot health: Unexpected response code: {} ({})", reply->status,
-                    reply->body);
+        return fail(in, "Error querying Autopilot health: {}",
+                    api::response_error(reply->status, reply->body));
     cluster::OperatorHealth health;
     auto read = reply ? model::json::decode(reply->body, health) : Status(reply.error());
-    if (!read) return fail(in, "Error querying Autopilot health: {}", read.error().message());
+    if (!read) return fail(in, "Error querying Autopilot health: {}", read.error());
     if (wants_data(in)) return print_data(in, reply->body);
     std::vector<Row> rows = {{"ID", "Name", "Address", "SerfStatus", "Version", "Leader", "Voter", "Healthy",
                               "LastContact", "LastTerm", "LastIndex", "StableSince"}};

@@ -8,7 +8,7 @@ namespace {
 
 int print_client_state(Invocation& in) {
     const auto json = agent::dump_client_state(in.args[0]);
-    if (!json) return fail(in, "Failed to read the client state: {}", json.error().message());
+    if (!json) return fail(in, "Failed to read the client state: {}", json.error());
     in.io.data_line(*json);
     return kExitOk;
 }

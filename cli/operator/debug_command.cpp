@@ -300,14 +300,14 @@ int operator_debug(Invocation& in) {
     auto options = default_client->options();
     options.read_timeout_ms = kDebugTimeoutMs;
     auto client = api::Client::create(std::move(options));
-    if (!client) return fail_text(in, client.error().message());
+    if (!client) return fail_text(in, client.error());
     const auto name = in.given("output") ? in.text("output")
                                          : fmt::format("drover-debug-{}.tar.gz", in.io.clock() / kSecond);
     const UniqueFd file(::open(name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
     if (!file) return fail(in, "Error creating the archive: {}", Error::from_errno("open " + name).message());
     if (const auto done = collect_debug(in, *client, file.get()); !done) {
         ::unlink(name.c_str());
-        return fail(in, "Error collecting the report: {}", done.error().message());
+        return fail(in, "Error collecting the report: {}", done.error());
     }
     in.io.line("Created debug archive: " + name);
     return kExitOk;

@@ -18,7 +18,7 @@ int change_keys(Invocation& in, std::string_view action, std::string_view doing)
     model::json::append_quoted(body, in.args.empty() ? "" : in.args[0]);
     auto reply = client->put(fmt::format("/v1/agent/keyring/{}", action), body + "}");
     auto value = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
-    if (!value) return fail(in, "error: {}", value.error().message());
+    if (!value) return fail(in, "error: {}", value.error());
     std::vector<Row> rows = {{"Key"}};
     const auto keys = field(*value, "Keys");
     for (const auto& [key, count] : keys.map_value().fields()) rows.push_back({key});
@@ -34,7 +34,7 @@ int server_join(Invocation& in) {
     for (const auto& address : in.args) query.emplace_back("address", address);
     auto reply = client->put("/v1/agent/join", "", query);
     auto value = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
-    if (!value) return fail(in, "Error joining: {}", value.error().message());
+    if (!value) return fail(in, "Error joining: {}", value.error());
     if (const auto error = field(*value, "error").string_value(); !error.empty())
         return fail(in, "Error joining: {}", error);
     in.io.line(fmt::format("Joined {} servers successfully",
@@ -54,7 +54,7 @@ int server_force_leave(Invocation& in) {
     api::QueryParams query = {{"node", in.args[0]}};
     if (in.on("prune")) query.emplace_back("prune", "true");
     auto reply = client->put("/v1/agent/force-leave", "", query);
-    if (!reply) return fail(in, "Error force-leaving server {}: {}", in.args[0], reply.error().message());
+    if (!reply) return fail(in, "Error force-leaving server {}: {}", in.args[0], reply.error());
     return kExitOk;
 }
 

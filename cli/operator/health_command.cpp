@@ -37,7 +37,7 @@ int show_cluster_health(Invocation& in) {
     if (auto got =
             client->get_message("/v1/problems", list, {{"namespace", selected.empty() ? "*" : selected}});
         !got)
-        return fail(in, "Error querying cluster health: {}", got.error().message());
+        return fail(in, "Error querying cluster health: {}", got.error());
     warn_of_unknown_namespace(in, *client);  // the problems of nodes are listed for any namespace
     if (!wants_data(in))
         print_problems(in, list);

@@ -25,7 +25,7 @@ int keyring_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto keys = get_list<model::RootKeyMeta>(*client, kKeys);
-    if (!keys) return fail(in, "Error listing the root keys: {}", keys.error().message());
+    if (!keys) return fail(in, "Error listing the root keys: {}", keys.error());
     return show_keys(in, std::move(*keys));
 }
 
@@ -44,7 +44,7 @@ int keyring_rotate(Invocation& in) {
     model::RootKeyMeta key;
     auto decoded = value ? model::json::decode(model::json::encode_value(field(*value, "Key")), key)
                          : Status(value.error());
-    if (!decoded) return fail(in, "Error rotating the root key: {}", decoded.error().message());
+    if (!decoded) return fail(in, "Error rotating the root key: {}", decoded.error());
     return show_keys(in, {key});
 }
 
@@ -52,7 +52,7 @@ int keyring_remove(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto keys = get_list<model::RootKeyMeta>(*client, kKeys);
-    if (!keys) return fail(in, "Error listing the root keys: {}", keys.error().message());
+    if (!keys) return fail(in, "Error listing the root keys: {}", keys.error());
     if (!id_query(in, in.args[0])) return kExitError;
     std::erase_if(*keys, [&](const auto& key) { return !id_begins_with(key.key_id(), in.args[0]); });
     if (keys->size() != 1)
@@ -63,7 +63,7 @@ int keyring_remove(Invocation& in) {
     api::QueryParams query;
     if (in.on("force")) query.emplace_back("force", "true");
     auto reply = client->erase("/v1/operator/keyring/key/" + id, query);
-    if (!reply) return fail(in, "Error removing the root key: {}", reply.error().message());
+    if (!reply) return fail(in, "Error removing the root key: {}", reply.error());
     in.io.line(fmt::format("Root key {} removed", id));
     return kExitOk;
 }

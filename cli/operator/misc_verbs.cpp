@@ -25,7 +25,7 @@ std::map<std::string, const model::Value*> sorted_fields(const model::Value& obj
 
 // Addresses, one of each region with a living server. Where none is known, `errors` says why.
 std::set<std::string> leaders_of(api::Client& client, const model::ServerMembers& members,
-                                 std::string& errors) {
+                                 std::vector<Error>& errors) {
     std::set<std::string> regions, leaders;
     for (const auto& member : members.members())
         if (const auto region = member.tags().find("region");
@@ -38,7 +38,7 @@ std::set<std::string> leaders_of(api::Client& client, const model::ServerMembers
         if (leader)
             leaders.insert(leader->string_value());
         else
-            errors += fmt::format("\n{}: {}", region, leader.error().message());
+            errors.push_back(Error(leader.error()).context(region));
     }
     return leaders;
 }
@@ -71,7 +71,7 @@ int status(Invocation& in) {
     model::json::append_quoted(body, id);
     auto reply = client->put("/v1/search", body + "}");
     auto value = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
-    if (!value) return fail(in, "Error querying search with id: {}: {}", quoted(id), value.error().message());
+    if (!value) return fail(in, "Error querying search with id: {}: {}", quoted(id), value.error());
     constexpr std::pair<std::string_view, std::string_view> kVerbs[] = {{"jobs", "job status"},
                                                                         {"evals", "eval status"},
                                                                         {"allocs", "alloc status"},
@@ -103,10 +103,10 @@ int agent_info(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto reply = client->get("/v1/agent/self");
-    if (!reply) return fail(in, "Error querying agent info: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying agent info: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     auto value = model::json::parse_value(reply->body);
-    if (!value) return fail(in, "Error querying agent info: {}", value.error().message());
+    if (!value) return fail(in, "Error querying agent info: {}", value.error());
     for (const auto& [section, values] : sorted_fields(field(*value, "stats"))) {
         in.io.line(section);
         for (const auto& [key, item] : sorted_fields(*values))
@@ -119,16 +119,16 @@ int server_members(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto reply = client->get("/v1/agent/members");
-    if (!reply) return fail(in, "Error querying servers: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying servers: {}", reply.error());
     model::ServerMembers members;
     if (auto decoded = model::json::decode(reply->body, members); !decoded)
-        return fail(in, "Error querying servers: {}", decoded.error().message());
+        return fail(in, "Error querying servers: {}", decoded.error());
     if (wants_data(in)) return print_data(in, model::json::encode_list(members.members()));
     if (members.members().empty()) {
         in.io.line("No servers found");
         return kExitOk;
     }
-    std::string unknown_leaders;
+    std::vector<Error> unknown_leaders;
     const auto leaders = leaders_of(*client, members, unknown_leaders);
     bool verbose = in.on("verbose") || in.on("detailed");
     std::vector<Row> rows = {{"Name", "Address", "Port", "Status", "Leader"}};
@@ -168,7 +168,11 @@ int server_members(Invocation& in) {
             fmt::format("\nAnyone who can reach the HTTP port of {} has full access and can run programs as "
                         "root: set acl.enabled or tls.verify_https_client there",
                         join(open, ", ")));
-    if (!unknown_leaders.empty()) return fail(in, "\nError determining leaders:{}", unknown_leaders);
+    if (!unknown_leaders.empty()) {
+        fail(in, "\nError determining leaders:");
+        for (const auto& error : unknown_leaders) fail_text(in, error);
+        return kExitError;
+    }
     ui_hint(in, *client, "View and manage Nomad servers", "/ui/servers");
     return kExitOk;
 }
@@ -177,7 +181,7 @@ int system_gc(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto reply = client->put("/v1/system/gc", "");
-    if (!reply) return fail(in, "Error running system garbage-collection: {}", reply.error().message());
+    if (!reply) return fail(in, "Error running system garbage-collection: {}", reply.error());
     return kExitOk;
 }
 
@@ -185,7 +189,7 @@ int system_reconcile(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto reply = client->put("/v1/system/reconcile/summaries", "");
-    if (!reply) return fail(in, "Error running system summary reconciliation: {}", reply.error().message());
+    if (!reply) return fail(in, "Error running system summary reconciliation: {}", reply.error());
     return kExitOk;
 }
 
@@ -250,7 +254,7 @@ int operator_api(Invocation& in) {
             std::string(trim(header.substr(colon + 1)));
     }
     auto reply = client->raw(request);
-    if (!reply) return fail(in, "Error performing request: {}", reply.error().message());
+    if (!reply) return fail(in, "Error performing request: {}", reply.error());
     if (in.on("verbose")) in.io.err(fmt::format("< {} {}\n", reply->status, reply->headers["content-type"]));
     in.io.out(reply->body);
     if (reply->status >= 200 && reply->status < 300) return kExitOk;
@@ -264,7 +268,7 @@ int operator_metrics(Invocation& in) {
     if (!in.text("format").empty()) query.emplace_back("format", in.text("format"));
     if (in.on("pretty")) query.emplace_back("pretty", "1");
     auto reply = client->get("/v1/metrics", query);
-    if (!reply) return fail(in, "Error getting metrics: {}", reply.error().message());
+    if (!reply) return fail(in, "Error getting metrics: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     in.io.line(reply->body);
     return kExitOk;
@@ -274,11 +278,11 @@ int operator_scheduler_get(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     auto reply = client->get("/v1/operator/scheduler/configuration");
-    if (!reply) return fail(in, "Error querying scheduler configuration: {}", reply.error().message());
+    if (!reply) return fail(in, "Error querying scheduler configuration: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     cluster::SchedulerConfigResponse response;
     if (auto decoded = model::json::decode(reply->body, response); !decoded)
-        return fail(in, "Error querying scheduler configuration: {}", decoded.error().message());
+        return fail(in, "Error querying scheduler configuration: {}", decoded.error());
     const auto& config = response.scheduler_config();
     const auto& preemption = config.preemption_config();
     in.io.line(key_values(
@@ -304,7 +308,7 @@ int operator_scheduler_set(Invocation& in) {
     if (!client) return kExitError;
     cluster::SchedulerConfigResponse current;
     if (auto got = client->get_message("/v1/operator/scheduler/configuration", current); !got)
-        return fail(in, "Error querying for current scheduler configuration: {}", got.error().message());
+        return fail(in, "Error querying for current scheduler configuration: {}", got.error());
     auto& config = *current.mutable_scheduler_config();
     auto algorithm = in.text("scheduler-algorithm");
     if (!algorithm.empty()) config.set_scheduler_algorithm(algorithm);
@@ -333,10 +337,10 @@ int operator_scheduler_set(Invocation& in) {
     api::QueryParams query;
     if (in.given("check-index")) query.emplace_back("cas", in.text("check-index"));
     if (const auto known = client->check_agent_knows(config); !known)
-        return fail(in, "Error setting scheduler configuration: {}", known.error().message());
+        return fail(in, "Error setting scheduler configuration: {}", known.error());
     auto reply = client->put("/v1/operator/scheduler/configuration", model::json::encode(config), query);
     auto value = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
-    if (!value) return fail(in, "Error setting scheduler configuration: {}", value.error().message());
+    if (!value) return fail(in, "Error setting scheduler configuration: {}", value.error());
     if (!field(*value, "Updated").bool_value())
         return fail_text(in, "Scheduler configuration could not be atomically updated, please try again");
     in.io.line("Scheduler configuration updated!");

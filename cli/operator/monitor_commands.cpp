@@ -27,7 +27,7 @@ int print_agent_log(Invocation& in, std::string_view path, api::QueryParams quer
     });
     auto shown = client->stream(path, query, [&](std::string_view bytes) { return reader.feed(bytes); });
     if (shown) shown = reader.finish();
-    if (!shown) return fail(in, "Error starting monitor: {}", shown.error().message());
+    if (!shown) return fail(in, "Error starting monitor: {}", shown.error());
     return kExitOk;
 }
 

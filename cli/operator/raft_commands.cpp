@@ -15,7 +15,7 @@ int raft_list_peers(Invocation& in) {
     if (in.on("stale")) query.emplace_back("stale", "true");
     cluster::RaftConfiguration raft;
     if (auto got = client->get_message("/v1/operator/raft/configuration", raft, query); !got)
-        return fail(in, "Failed to retrieve raft configuration: {}", got.error().message());
+        return fail(in, "Failed to retrieve raft configuration: {}", got.error());
     std::vector<Row> rows = {{"Node", "ID", "Address", "State", "Voter", "RaftProtocol"}};
     for (const auto& server : raft.servers())
         rows.push_back({server.node(), server.id(), server.address(), server.leader() ? "leader" : "follower",
@@ -30,7 +30,7 @@ int raft_remove_peer(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (auto reply = client->erase("/v1/operator/raft/peer", {{"id", id}}); !reply)
-        return fail(in, "Error removing peer: {}", reply.error().message());
+        return fail(in, "Error removing peer: {}", reply.error());
     in.io.line(fmt::format("Removed peer with id \"{}\"", id));
     return kExitOk;
 }
@@ -44,7 +44,7 @@ int raft_transfer_leadership(Invocation& in) {
     if (!client) return kExitError;
     const api::QueryParams query = {id.empty() ? std::pair("address", address) : std::pair("id", id)};
     if (auto reply = client->put("/v1/operator/raft/transfer-leadership", "", query); !reply)
-        return fail(in, "Error transferring leadership to peer: {}", reply.error().message());
+        return fail(in, "Error transferring leadership to peer: {}", reply.error());
     in.io.line(fmt::format("Transferred leadership to peer with {} \"{}\"", id.empty() ? "address" : "id",
                            id.empty() ? address : id));
     return kExitOk;
@@ -52,7 +52,7 @@ int raft_transfer_leadership(Invocation& in) {
 
 int raft_info(Invocation& in) {
     const auto info = server::read_log_info(in.args[0]);
-    if (!info) return fail(in, "Failed to open the log: {}", info.error().message());
+    if (!info) return fail(in, "Failed to open the log: {}", info.error());
     in.io.line(
         fmt::format("path:        {}\nlength:      {}\nfirst index: {}\nlast index:  {}\nsnapshot:    {}\n"
                     "term:        {}\nserver id:   {}\n",
@@ -67,14 +67,14 @@ int raft_info(Invocation& in) {
 
 int raft_logs(Invocation& in) {
     const auto done = server::read_log(in.args[0], in.on("pretty") ? 2 : 0, in.io.out);
-    return done ? kExitOk : fail(in, "Failed to read the log: {}", done.error().message());
+    return done ? kExitOk : fail(in, "Failed to read the log: {}", done.error());
 }
 
 int raft_state(Invocation& in) {
     if (in.number("last-index") < 0) return fail_text(in, "-last-index cannot be negative");
     const auto done =
         server::read_log_state(in.args[0], static_cast<uint64_t>(in.number("last-index")), in.io.out);
-    return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error().message());
+    return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error());
 }
 
 }  // namespace

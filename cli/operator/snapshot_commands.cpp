@@ -122,7 +122,7 @@ int snapshot_save(Invocation& in) {
     if (wrapped && ::rename(part.c_str(), name.c_str()) != 0) wrapped = Error::from_errno("rename " + part);
     if (!wrapped) {
         ::unlink(part.c_str());
-        return fail(in, "Failed to save the state: {}", wrapped.error().message());
+        return fail(in, "Failed to save the state: {}", wrapped.error());
     }
     in.io.line(fmt::format("State file written to {}", name));
     if (wrapped->empty()) {
@@ -157,7 +157,7 @@ void warn_of_restored_access(const Invocation& in, const cluster::RestorePreview
 
 int snapshot_preview(Invocation& in, api::Client& client, int fd) {
     const auto read = preview_restore(in, client, fd);
-    if (!read) return fail(in, "Failed to preview the restore: {}", read.error().message());
+    if (!read) return fail(in, "Failed to preview the restore: {}", read.error());
     const auto& preview = *read;
     std::vector<Row> rows = {{"Action", "Kind", "Namespace", "Name", "Detail"}};
     for (const auto& one : preview.effects())
@@ -194,7 +194,7 @@ int snapshot_restore(Invocation& in) {
     const auto preview = preview_restore(in, *client, file.get());  // older servers have none
     ::lseek(file.get(), 0, SEEK_SET);
     if (const auto restored = upload_snapshot(in, *client, file.get(), kSnapshot); !restored)
-        return fail(in, "Failed to restore snapshot: {}", restored.error().message());
+        return fail(in, "Failed to restore snapshot: {}", restored.error());
     in.io.line("Snapshot Restored");
     if (preview) warn_of_restored_access(in, *preview);
     advise_after_restore(in, *client);
@@ -212,7 +212,7 @@ int snapshot_status(Invocation& in) {
     if (!client) return kExitError;
     cluster::RestoreStatus status;
     if (const auto got = client->get_message(kRestoreStatusPath, status); !got)
-        return fail(in, "Error querying the restore: {}", got.error().message());
+        return fail(in, "Error querying the restore: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(status));
     in.io.line(status.time() == 0 ? "No restore is recorded."
                                   : "Last restore: " + format_time(status.time()));
@@ -245,7 +245,7 @@ int snapshot_finish(Invocation& in) {
     if (!client) return kExitError;
     cluster::RestoreStatus status;
     if (const auto got = client->get_message(kRestoreStatusPath, status); !got)
-        return fail(in, "Error querying the restore: {}", got.error().message());
+        return fail(in, "Error querying the restore: {}", got.error());
     if (status.missing_nodes().empty()) {
         in.io.line("No nodes are missing.");
         return kExitOk;
@@ -257,7 +257,7 @@ int snapshot_finish(Invocation& in) {
                         "The cluster keeps waiting"))
             return *code;
     if (const auto put = client->put("/v1/operator/snapshot/finish", ""); !put)
-        return fail(in, "Error finishing the restore: {}", put.error().message());
+        return fail(in, "Error finishing the restore: {}", put.error());
     in.io.line("The cluster no longer waits for missing nodes");
     return kExitOk;
 }
@@ -266,9 +266,9 @@ int snapshot_verify(Invocation& in) {
     const auto file = open_snapshot(in);
     if (!file) return kExitError;
     const auto protection = key_protection(in);
-    if (!protection) return fail(in, "Failed to verify snapshot: {}", protection.error().message());
+    if (!protection) return fail(in, "Failed to verify snapshot: {}", protection.error());
     const auto verified = server::verify_snapshot(file.get(), in.args[0], *protection);
-    if (!verified) return fail(in, "Failed to verify snapshot: {}", verified.error().message());
+    if (!verified) return fail(in, "Failed to verify snapshot: {}", verified.error());
     in.io.line(fmt::format("Snapshot is complete: index {}, {} root key{}, {} variable{} decrypted",
                            verified->index, verified->root_keys, verified->root_keys == 1 ? "" : "s",
                            verified->variables, verified->variables == 1 ? "" : "s"));
@@ -280,7 +280,7 @@ int snapshot_inspect(Invocation& in) {
     if (!file) return kExitError;
     std::map<std::string, server::RecordKind> kinds;
     const auto meta = server::count_records(file.get(), in.args[0], kinds);
-    if (!meta) return fail(in, "Error inspecting snapshot: {}", meta.error().message());
+    if (!meta) return fail(in, "Error inspecting snapshot: {}", meta.error());
     std::vector<std::pair<std::string, server::RecordKind>> sorted(kinds.begin(), kinds.end());
     std::stable_sort(sorted.begin(), sorted.end(),
                      [](const auto& a, const auto& b) { return a.second.bytes > b.second.bytes; });
@@ -321,7 +321,7 @@ int snapshot_redact(Invocation& in) {
         redacted = Error::from_errno("write " + name);
     if (!redacted) {
         ::unlink(part.c_str());
-        return fail(in, "Failed to redact snapshot: {}", redacted.error().message());
+        return fail(in, "Failed to redact snapshot: {}", redacted.error());
     }
     in.io.line("Snapshot redacted");
     in.io.warn_line("It still contains ACL tokens and node secrets.");
@@ -332,7 +332,7 @@ int snapshot_state(Invocation& in) {
     const auto file = open_snapshot(in);
     if (!file) return kExitError;
     const auto done = server::read_snapshot_state(file.get(), in.args[0], in.text("filter"), in.io.out);
-    return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error().message());
+    return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error());
 }
 
 }  // namespace

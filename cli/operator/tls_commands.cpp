@@ -68,7 +68,7 @@ int write_pair(Invocation& in, const std::string& name, const tls::Certificate& 
                bool replace = false) {
     const auto file = name + ".pem", key_file = name + "-key.pem";
     const auto written = replace ? replace_pair(file, key_file, pair) : create_pair(file, key_file, pair);
-    if (!written) return fail(in, "{}", written.error().message());
+    if (!written) return fail(in, "{}", written.error());
     in.io.line(fmt::format("==> {} saved to: {}", what, file));
     in.io.line(fmt::format("==> {} key saved to: {}", what, key_file));
     return kExitOk;
@@ -89,7 +89,7 @@ std::string list_text(const std::vector<std::string>& list) {
 int show_certificate(Invocation& in, bool authority) {
     const auto pem = read_file(in.args[0], kPemBytesMax);
     const auto read = pem ? tls::read_certificates(*pem) : Result<std::vector<tls::X509Ptr>>(pem.error());
-    if (!read) return fail(in, "Error reading the certificate: {}: {}", in.args[0], read.error().message());
+    if (!read) return fail(in, "Error reading the certificate: {}: {}", in.args[0], read.error());
     const auto info = tls::certificate_info(read->front().get());
     std::vector<Row> rows = {{"Serial Number", info.serial},
                              {"Issuer CN", info.issuer_common_name},
@@ -130,7 +130,7 @@ int tls_ca_create(Invocation& in) {
         for (const auto& more : in.list("additional-domain")) options.domains.push_back(more);
     }
     const auto created = tls::Authority::create(options);
-    if (!created) return fail(in, "Error creating the CA: {}", created.error().message());
+    if (!created) return fail(in, "Error creating the CA: {}", created.error());
     return write_pair(in, domain + "-agent-ca", created->pems(), "CA certificate");
 }
 
@@ -153,11 +153,11 @@ int tls_cert_create(Invocation& in) {
     const auto ca = in.given("ca") ? in.text("ca") : domain + "-agent-ca.pem";
     const auto key = in.given("key") ? in.text("key") : domain + "-agent-ca-key.pem";
     const auto ca_pem = read_file(ca, kPemBytesMax);
-    if (!ca_pem) return fail(in, "Error reading the CA: {}", ca_pem.error().message());
+    if (!ca_pem) return fail(in, "Error reading the CA: {}", ca_pem.error());
     const auto key_pem = read_file(key, kPemBytesMax);
-    if (!key_pem) return fail(in, "Error reading the CA's key: {}", key_pem.error().message());
+    if (!key_pem) return fail(in, "Error reading the CA's key: {}", key_pem.error());
     const auto authority = tls::Authority::read(*ca_pem, *key_pem);
-    if (!authority) return fail(in, "{} and {}: {}", ca, key, authority.error().message());
+    if (!authority) return fail(in, "{} and {}: {}", ca, key, authority.error());
     in.io.line(fmt::format("==> Using CA file {} and CA key {}", ca, key));
 
     std::vector<std::string> hosts = {name, "localhost"};
@@ -165,7 +165,7 @@ int tls_cert_create(Invocation& in) {
     if (role != "cli") hosts.emplace_back("127.0.0.1");
     for (const auto& more : in.list("additional-ipaddress")) hosts.push_back(more);
     const auto created = authority->issue(name, hosts, static_cast<int>(in.number("days")));
-    if (!created) return fail(in, "Error creating the certificate: {}", created.error().message());
+    if (!created) return fail(in, "Error creating the certificate: {}", created.error());
     if (role == "server")
         in.io.line(
             "==> WARNING: anyone with this certificate and its key can become a server and read all\n    of "

@@ -138,7 +138,7 @@ int plugin_check(Invocation& in) {
     options.stop = &g_stop;
     if (in.given("config")) {
         auto config = read_check_config(in.text("config"));
-        if (!config) return fail(in, "Error reading the configuration: {}", config.error().message());
+        if (!config) return fail(in, "Error reading the configuration: {}", config.error());
         options.config = std::move(*config);
     }
     Printer printer(in.io, in.on("verbose"));
@@ -155,7 +155,7 @@ int plugin_check(Invocation& in) {
         report = sdk::testing::run_suite(options);
     }
     printer.clear();
-    if (!report) return fail(in, "Error checking the plugin: {}", report.error().message());
+    if (!report) return fail(in, "Error checking the plugin: {}", report.error());
     if (in.on("json")) {
         in.io.line(to_json(*report));
     } else {

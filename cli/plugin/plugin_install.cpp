@@ -166,7 +166,7 @@ int plugin_install(Invocation& in) {
     const auto installed = install_plugin(in, sha256);
     if (installed) return kExitOk;
     const bool needs_root = installed.error().system_errno() == EACCES && ::geteuid() != 0;
-    return fail(in, "Error installing the plugin: {}{}", installed.error().message(),
+    return fail(in, "Error installing the plugin: {}{}", installed.error(),
                 needs_root ? "\nRun this command as root." : "");
 }
 

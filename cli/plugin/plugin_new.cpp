@@ -69,7 +69,7 @@ int plugin_new(Invocation& in) {
         const std::string text = replace_all(replace_all(source, "@NAME@", name), "@KIND@", kind);
         if (Status written = write_file(join_path(dir, file), text, 0644); !written) {
             (void)remove_tree(dir);  // ours alone: it was made above
-            return fail(in, "Error writing the project: {}", written.error().message());
+            return fail(in, "Error writing the project: {}", written.error());
         }
     }
     in.io.line(fmt::format("Created the {} plugin '{}' in {}. See its README.md for how to build it.", kind,

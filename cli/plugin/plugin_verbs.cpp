@@ -90,7 +90,7 @@ int show_plugin_versions(Invocation& in, api::Client& client) {
     auto versions = get_list<cluster::PluginVersion>(client, "/v1/plugins/versions");
     if (!versions) {
         const Code code = versions.error().code();
-        return fail(in, "Error querying plugin versions: {}{}", versions.error().message(),
+        return fail(in, "Error querying plugin versions: {}{}", versions.error(),
                     code == Code::NotFound || code == Code::Unimplemented
                         ? "\nThe agent and the servers must run drover 0.3.0 or later. Until then, use "
                           "'drover node status -verbose' for each node."
@@ -123,7 +123,7 @@ int plugin_status(Invocation& in) {
     if (!type.empty()) query.emplace_back("type", type);
     auto reply = client->get("/v1/plugins", query);
     auto value = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
-    if (!value) return fail(in, "Error querying plugins: {}", value.error().message());
+    if (!value) return fail(in, "Error querying plugins: {}", value.error());
     const auto& wanted = in.args.empty() ? std::string() : in.args[0];
     const auto chosen = choose(field(*value, "Plugins"), type, wanted);
     if (!wanted.empty() && chosen.empty() && type.empty()) return csi_plugin_status(in, *client);
@@ -149,7 +149,7 @@ int plugin_restart(Invocation& in) {
     if (!client) return kExitError;
     const auto& name = in.args[0];
     auto reply = client->put(fmt::format("/v1/client/plugin/{}/restart", api::escape_segment(name)), "");
-    if (!reply) return fail(in, "Error restarting plugin {}: {}", quoted(name), reply.error().message());
+    if (!reply) return fail(in, "Error restarting plugin {}: {}", quoted(name), reply.error());
     in.io.line(fmt::format("Plugin {} was restarted", quoted(name)));
     return kExitOk;
 }

@@ -43,7 +43,7 @@ struct ServiceName {
 std::optional<ServiceName> resolve_service(Invocation& in, api::Client& client, const std::string& typed) {
     auto listed = get_list<model::ServiceRegistrationListStub>(client, "/v1/services", {{"prefix", typed}});
     if (!listed) {
-        fail(in, "Error listing service registrations: {}", listed.error().message());
+        fail(in, "Error listing service registrations: {}", listed.error());
         return std::nullopt;
     }
     std::vector<ServiceName> exact, prefixed;
@@ -87,7 +87,7 @@ int service_list(Invocation& in) {
     api::QueryParams query;
     if (in.given("name")) query.emplace_back("prefix", in.text("name"));
     auto listed = get_list<model::ServiceRegistrationListStub>(*client, "/v1/services", query);
-    if (!listed) return fail(in, "Error listing service registrations: {}", listed.error().message());
+    if (!listed) return fail(in, "Error listing service registrations: {}", listed.error());
     if (wants_data(in))
         return print_data(in, model::json::encode_list(*listed, {.view = model::json::View::Api}));
     if (listed->empty()) warn_of_unknown_namespace(in, *client);
@@ -104,9 +104,9 @@ int service_info(Invocation& in) {
     query.emplace_back("namespace", service->namespace_name);
     query.emplace_back("all", "true");
     auto reply = client->get("/v1/service/" + api::escape_segment(service->name), query);
-    if (!reply) return fail(in, "Error listing service registrations: {}", reply.error().message());
+    if (!reply) return fail(in, "Error listing service registrations: {}", reply.error());
     auto instances = read_list<ServiceRegistration>(reply->body);
-    if (!instances) return fail(in, "Error listing service registrations: {}", instances.error().message());
+    if (!instances) return fail(in, "Error listing service registrations: {}", instances.error());
     if (wants_data(in))
         return print_data(in, model::json::encode_list(*instances, {.view = model::json::View::Api}));
     if (instances->empty()) {
@@ -134,7 +134,7 @@ int service_delete(Invocation& in) {
     const auto path =
         fmt::format("/v1/service/{}/{}", api::escape_segment(in.args[0]), api::escape_segment(in.args[1]));
     if (auto reply = client->erase(path); !reply)
-        return fail(in, "Error deleting service registration: {}", reply.error().message());
+        return fail(in, "Error deleting service registration: {}", reply.error());
     in.io.line("Successfully deleted service registration");
     return kExitOk;
 }

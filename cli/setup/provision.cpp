@@ -45,8 +45,9 @@ Result<nlohmann::json> AdminApi::call(const std::string& method, const std::stri
     const auto response =
         http::call_active_server(options_.http, options_.url, "/v1/" + path, request, kAdminTimeoutNs);
     if (!response)
-        return make_error(response.error().code(), "cannot reach {}: {}\n{}", describe(),
-                          response.error().message(), hint_);
+        return Error(response.error())
+            .with_message(
+                fmt::format("cannot reach {}: {}\n{}", describe(), response.error().message(), hint_));
     if (response->status == 404 && method == "GET") return nlohmann::json();
     if (response->status >= 300) {
         const auto code = agent::classify_response(*response);

@@ -80,7 +80,7 @@ consul {
 
 int run_setup_consul(Invocation& in) {
     const auto code = provision_consul(in);
-    return code ? *code : fail(in, "Error: {}", code.error().message());
+    return code ? *code : fail(in, "Error: {}", code.error());
 }
 
 }  // namespace

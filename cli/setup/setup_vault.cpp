@@ -105,7 +105,7 @@ int check_vault_migration(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto reply = client->get("/v1/operator/upgrade-check/vault-workload-identity");
-    if (!reply) return fail(in, "Error checking the cluster: {}", reply.error().message());
+    if (!reply) return fail(in, "Error checking the cluster: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     const auto result = try_parse_json(reply->body);
     for (const auto& [key, label] : {std::pair{"JobsWithoutVaultIdentity", "Jobs without a Vault identity"},
@@ -120,7 +120,7 @@ int run_setup_vault(Invocation& in) {
     if (in.on("check")) return check_vault_migration(in);
     if (wants_data(in) || in.on("verbose")) return usage_error(in, "-json, -t and -verbose require -check");
     const auto code = provision_vault(in);
-    return code ? *code : fail(in, "Error: {}", code.error().message());
+    return code ? *code : fail(in, "Error: {}", code.error());
 }
 
 }  // namespace

@@ -51,8 +51,10 @@ void InterruptHandler::handle(std::future<bool>& registered) {
     ::pthread_sigmask(SIG_UNBLOCK, &signals_, nullptr);
     print_run_note(io_, fmt::format("Cancelling {}; press Ctrl-C again to leave without waiting", job_id_));
     if (const auto sent = registered.get() ? cancel_submitted_run(client_, job_id_) : Status(); !sent) {
-        print_run_note(io_, fmt::format("The run was not cancelled: {}. Try: drover job cancel {}",
-                                        plain_error(sent.error(), "submit-job"), job_id_));
+        print_run_note(io_,
+                       fmt::format("The run was not cancelled: {}. Try: drover job cancel {}",
+                                   plain_error(sent.error(), "submit-job").message(), job_id_),
+                       &sent.error());
         static_cast<void>(::raise(SIGINT));
     }
     phase_ = Phase::Cancelled;

@@ -130,7 +130,7 @@ class OutputCopier {
                      ? fmt::format("The last output of {} may be missing, because node {:?} is unreachable",
                                    source.subject, source.node)
                      : fmt::format("The output of {} is incomplete: {}", source.subject,
-                                   plain_error(error, "read-logs")));
+                                   plain_error(error, "read-logs").message()));
     }
 
     Status copy(const Source& source, bool is_stdout) {

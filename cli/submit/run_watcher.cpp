@@ -11,9 +11,9 @@
 
 namespace drover::cli {
 
-void print_run_note(const Streams& io, std::string_view text) {
-    io.err(fmt::format("==> {}\n",
-                       for_terminal(io.err_is_terminal ? error_for_terminal(text) : std::string(text))));
+void print_run_note(const Streams& io, std::string_view text, const Error* cause) {
+    io.err(fmt::format(
+        "==> {}\n", for_terminal(io.err_is_terminal ? error_for_terminal(text, cause) : std::string(text))));
 }
 
 api::Client attached_client(const api::Client& client) {

@@ -17,7 +17,7 @@
 namespace drover::cli {
 
 // Prints one of the command's own messages to stderr. Thread-safe.
-void print_run_note(const Streams& io, std::string_view text);
+void print_run_note(const Streams& io, std::string_view text, const Error* cause = nullptr);
 // Returns a client with the same settings that soon notices a dead connection.
 api::Client attached_client(const api::Client& client);
 Status cancel_submitted_run(api::Client& client, const std::string& job_id);

@@ -66,9 +66,10 @@ Result<std::string> register_run(api::Client& client, const std::string& job_fil
         const bool refused = sent.error().code() == Code::Internal && !is_transient_error(stored.error());
         if (refused && ++refusals == kRegisterRefusalsMax) return sent.error();
         if (mono_now() > deadline)
-            return make_error(sent.error().code(),
-                              "{}. The run may have been created anyway. Check with: drover job status {}",
-                              plain_error(sent.error()), id);
+            return Error(sent.error())
+                .with_message(
+                    fmt::format("{}. The run may have been created anyway. Check with: drover job status {}",
+                                plain_error(sent.error()), id));
         std::this_thread::sleep_for(std::chrono::nanoseconds(backoff.next()));
     }
 }

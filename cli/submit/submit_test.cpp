@@ -130,7 +130,8 @@ TEST_F(Submit, RefusalsArePlainSentences) {
           "Error submitting the run: one (1); two\n");
     shows(refusal(Error(Code::PermissionDenied, "Permission denied")),
           "run: Permission denied: this needs a valid token with the capability submit-job");
-    EXPECT_EQ(plain_error(Error(Code::Unknown, "rpc error: code = Unknown desc = no shell")), "no shell");
+    EXPECT_EQ(plain_error(Error(Code::Unknown, "rpc error: code = Unknown desc = no shell")).message(),
+              "no shell");
 }
 
 TEST_F(Submit, ARequeueAndItsCauseAreReportedOnce) {

@@ -108,7 +108,7 @@ void send_exit_code(api::Client& client, const std::string& alloc_id, int code) 
 // because a WebSocket's close message is too short for it.
 std::optional<std::string> start_failure(const Error& error) {
     constexpr std::string_view kLead = "failed to start command: ";
-    const auto text = plain_error(error);
+    const auto text = plain_error(error).message();
     if (!text.starts_with(kLead)) return std::nullopt;
     return text.substr(0, text.find(" (looked in")).substr(kLead.size());
 }
@@ -171,8 +171,10 @@ Status run_terminal_session(Streams& io, api::Client& client, RunWatcher& watche
             return end_terminal_run(client, watcher, kKeeperExitNs);
         }
         if (code.error().code() != Code::Unavailable || !io.in_is_terminal) {
-            print_run_note(
-                io, fmt::format("The terminal session failed: {}", plain_error(code.error(), "alloc-exec")));
+            print_run_note(io,
+                           fmt::format("The terminal session failed: {}",
+                                       plain_error(code.error(), "alloc-exec").message()),
+                           &code.error());
             // A time limit or a preemption also ends the session, and should remain the run's outcome.
             return end_terminal_run(client, watcher, 2 * kSecond);
         }

@@ -156,7 +156,7 @@ int top(Invocation& in) {
     for (bool first = true;; first = false) {
         const auto fetch = [&] { return top_allocs(in, *client); };
         const auto allocs = first ? fetch() : retry_while_unavailable(fetch);
-        if (!allocs) return fail(in, "Error querying allocations: {}", allocs.error().message());
+        if (!allocs) return fail(in, "Error querying allocations: {}", allocs.error());
         UsagePoll round(*allocs, client->options());
         sort_top(round.tasks, by);
         const auto note = round.failed == 0 ? ""

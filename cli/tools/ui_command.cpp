@@ -48,14 +48,14 @@ int open_web_ui(Invocation& in) {
     std::string page = in.on("authenticate") ? "/ui/" : "";
     if (!in.args.empty()) {
         const auto found = find_ui_page(*client, in.args[0]);
-        if (!found) return fail_text(in, found.error().message());
+        if (!found) return fail_text(in, found.error());
         page = *found;
     }
     const auto url = client->address() + page;
     auto login_url = url;
     if (in.on("authenticate")) {
         const auto created = put_for_value(*client, "/v1/acl/token/onetime", "");
-        if (!created) return fail(in, "Could not get one-time token: {}", created.error().message());
+        if (!created) return fail(in, "Could not get one-time token: {}", created.error());
         login_url += "?ott=" + text_of(field(field(*created, "OneTimeToken"), "OneTimeSecretID"));
     }
     if (in.on("show-url")) {
@@ -64,7 +64,7 @@ int open_web_ui(Invocation& in) {
     }
     in.io.line(fmt::format("Opening URL {:?}{}", url, in.on("authenticate") ? " with one-time token" : ""));
     if (const auto opened = open_in_browser(login_url); !opened)
-        return fail(in, "Error opening URL: {}. Use -show-url to print it", opened.error().message());
+        return fail(in, "Error opening URL: {}. Use -show-url to print it", opened.error());
     return kExitOk;
 }
 

@@ -30,12 +30,12 @@ std::optional<model::Variable> variable_from_args(Invocation& in) {
     if (!is_spec(in.args[0])) path = clean_path(in.args[next++]);
     if (next < in.args.size() && is_spec(in.args[next]))
         if (auto read = read_spec(in, in.args[next++], format, variable); !read) {
-            fail(in, "Error reading the specification: {}", read.error().message());
+            fail(in, "Error reading the specification: {}", read.error());
             return std::nullopt;
         }
     for (; next < in.args.size(); ++next)
         if (auto read = read_item(in, in.args[next], variable); !read) {
-            fail_text(in, read.error().message());
+            fail_text(in, read.error());
             return std::nullopt;
         }
     variable.set_path(path.empty() ? clean_path(variable.path()) : path);
@@ -94,7 +94,7 @@ int var_put(Invocation& in) {
     if (!client) return kExitError;
     auto query = scope_of(*variable, *client);
     const auto dropped = compare_with_stored(in, *client, *variable);
-    if (!dropped) return fail(in, "Error retrieving variable: {}", dropped.error().message());
+    if (!dropped) return fail(in, "Error retrieving variable: {}", dropped.error());
     const auto index = variable->modify_index();
     if (!in.on("force") || in.on("merge")) query.emplace_back("cas", std::to_string(index));
     switch (write_variable(in, *client, "PUT", *variable, query, "Error creating variable")) {
@@ -123,7 +123,7 @@ int var_get(Invocation& in) {
     model::Variable variable;
     if (auto got = client->get_message(variable_path(clean_path(in.args[0])), variable); !got) {
         if (got.error().code() == Code::NotFound) return fail_text(in, "Variable not found");
-        return fail(in, "Error retrieving variable: {}", got.error().message());
+        return fail(in, "Error retrieving variable: {}", got.error());
     }
     if (!in.given("item")) return print_variable(in, *client, variable, format);
     const auto item = variable.items().find(in.text("item"));
@@ -141,15 +141,14 @@ int var_list(Invocation& in) {
     auto query = page_query(in);
     if (!in.args.empty()) query.emplace_back("prefix", in.args[0]);
     auto reply = client->get("/v1/vars", query);
-    if (!reply) return fail(in, "Error retrieving variables: {}", reply.error().message());
+    if (!reply) return fail(in, "Error retrieving variables: {}", reply.error());
     auto value = model::json::parse_value(reply->body);
     auto variables = read_list<model::VariableMetadata>(reply->body);
     if (!value || !variables)
-        return fail(in, "Error retrieving variables: {}",
-                    (value ? variables.error() : value.error()).message());
+        return fail(in, "Error retrieving variables: {}", value ? variables.error() : value.error());
     if (format == "go-template") {
         auto text = render_template(in.text("template"), *value);
-        if (!text) return fail(in, "Error rendering the template: {}", text.error().message());
+        if (!text) return fail(in, "Error rendering the template: {}", text.error());
         in.io.data_line(*text);
     } else if (format == "json") {
         const bool paged = in.given("per-page");
@@ -199,7 +198,7 @@ int var_init(Invocation& in) {
     if (path_exists(path)) return fail(in, "File {} already exists", quoted(path));
     // Only the owner may read the file, because the user will add secrets to it.
     auto written = write_file(path, format == "hcl" ? kExampleHcl : kExampleJson, 0600);
-    if (!written) return fail(in, "Failed to write {}: {}", quoted(path), written.error().message());
+    if (!written) return fail(in, "Failed to write {}: {}", quoted(path), written.error());
     if (!in.on("quiet")) in.io.line(fmt::format("Example variable specification written to {}", path));
     return kExitOk;
 }

@@ -11,6 +11,7 @@
 
 #include "base/launch.h"
 #include "base/strings.h"
+#include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/var/var_response.h"
 #include "cli/var/var_spec.h"
@@ -57,7 +58,7 @@ std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::V
         const auto written = try_write_variable(client, "PUT", variable, {{"lock-acquire", ""}});
         if (!written) {
             if (waiting && pause_for_retry(in, written.error())) continue;
-            fail(in, "Error locking the variable: {}", written.error().message());
+            fail(in, "Error locking the variable: {}", written.error());
             return std::nullopt;
         }
         if (*written == WriteOutcome::Written) return sent;
@@ -71,7 +72,7 @@ std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::V
             client.get(variable_path(wanted.path()),
                        {{"index", std::to_string(variable.modify_index())}, {"wait", format_duration(wait)}});
         if (!changed && changed.error().code() != Code::NotFound && !pause_for_retry(in, changed.error())) {
-            fail(in, "Error waiting for the lock: {}", changed.error().message());
+            fail(in, "Error waiting for the lock: {}", changed.error());
             return std::nullopt;
         }
     }
@@ -110,7 +111,7 @@ class LockedProcess {
         auto child = launch(what);
         if (!child) {
             release();
-            return fail(in_, "Error starting the command: {}", child.error().message());
+            return fail(in_, "Error starting the command: {}", child.error());
         }
         pid_ = child->pid;
         for (;;) {
@@ -171,16 +172,15 @@ class LockedProcess {
         }
         lost_ = true;
         next_ = mono_now() + kKillAfter;
-        in_.io.error_line(fmt::format("The lock on {} was lost; terminating the command: {}",
-                                      quoted(variable_.path()),
-                                      conflict ? "it was not renewed in time" : reply.error().message()));
+        fail(in_, "The lock on {} was lost; terminating the command: {}", quoted(variable_.path()),
+             conflict ? Error(Code::Aborted, "it was not renewed in time") : reply.error());
         signal(SIGTERM);
     }
 
     void release() {
         if (const auto reply = lock_request("lock-release"); !reply)
-            in_.io.warn_line(fmt::format("The lock on {} was not released and will expire: {}",
-                                         quoted(variable_.path()), reply.error().message()));
+            print_warning(in_, "The lock on {} was not released and will expire: {}",
+                          quoted(variable_.path()), reply.error());
     }
 
     Invocation& in_;
@@ -211,7 +211,7 @@ int var_lock(Invocation& in) {
     if (!is_spec(in.args[0])) path = in.args[next++];
     if (next < in.args.size() && is_spec(in.args[next]))
         if (auto read = read_spec(in, in.args[next++], "json", variable); !read)
-            return fail(in, "Error reading the specification: {}", read.error().message());
+            return fail(in, "Error reading the specification: {}", read.error());
     if (!path.empty()) variable.set_path(path);
     const auto command = command_of(in, next);
     if (variable.path().empty() || command.empty())

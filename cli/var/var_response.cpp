@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/var/var_response.h"
 
+#include "api/client/request_failure.h"
 #include "base/escape.h"
 #include "base/strings.h"
 #include "cli/output/go_template.h"
@@ -79,9 +80,9 @@ Result<WriteOutcome> try_write_variable(api::Client& client, std::string_view me
     else if (reply->status == 200 || conflict)
         variable.Clear(), status = model::json::decode(reply->body, variable);
     else if (reply->status != 204)
-        status = make_error(
+        status = api::response_error(
             reply->status >= 500 || reply->status == 429 ? Code::Unavailable : Code::InvalidArgument,
-            "Unexpected response code: {} ({})", reply->status, trim(reply->body));
+            reply->status, reply->body);
     if (status) return conflict ? WriteOutcome::Conflict : WriteOutcome::Written;
     return std::move(status).error();
 }
@@ -90,7 +91,7 @@ WriteOutcome write_variable(Invocation& in, api::Client& client, std::string_vie
                             model::Variable& variable, const api::QueryParams& query, std::string_view lead) {
     const auto written = try_write_variable(client, method, variable, query);
     if (written) return *written;
-    fail(in, "{}: {}", lead, written.error().message());
+    fail(in, "{}: {}", lead, written.error());
     return WriteOutcome::Failed;
 }
 
@@ -135,7 +136,7 @@ int print_variable(Invocation& in, api::Client& client, const model::Variable& v
     if (format == "go-template") {
         const auto value = model::json::parse_value(model::json::encode(variable));
         auto text = value ? render_template(in.text("template"), *value) : Result<std::string>(value.error());
-        if (!text) return fail(in, "Error rendering the template: {}", text.error().message());
+        if (!text) return fail(in, "Error rendering the template: {}", text.error());
         in.io.data_line(*text);
         return kExitOk;
     }

@@ -201,7 +201,7 @@ std::optional<int> submit_csi_volume(Invocation& in, const std::string& text, co
     const auto parsed = parse_spec_hcl(text, name, file);
     if (file.type() != "csi") return std::nullopt;
     auto volume = parsed ? volume_of_file(file) : Result<CSIVolume>(parsed.error());
-    if (!volume) return fail(in, "Error reading the volume specification: {}", volume.error().message());
+    if (!volume) return fail(in, "Error reading the volume specification: {}", volume.error());
     if (in.given("id")) volume->set_id(in.text("id"));
     if (volume->id().empty())
         return fail(in, "Error reading the volume specification: {}: id is missing", name);
@@ -212,7 +212,7 @@ std::optional<int> submit_csi_volume(Invocation& in, const std::string& text, co
     cluster::CSIVolumeWriteResponse response;
     if (auto sent = client->put_message(csi_path(volume->id(), creates ? "/create" : ""), request, response);
         !sent)
-        return fail(in, "Error {} volume: {}", creates ? "creating" : "registering", sent.error().message());
+        return fail(in, "Error {} volume: {}", creates ? "creating" : "registering", sent.error());
     if (!response.warnings().empty()) in.io.warn_line(trim(response.warnings()));
     for (const auto& one : response.volumes())
         in.io.line(creates ? fmt::format("Created external volume {} with ID {}", one.external_id(), one.id())
@@ -231,7 +231,7 @@ int list_csi_volumes(Invocation& in, api::Client& client, const std::string& nod
     if (!reply && reply.error().code() == Code::PermissionDenied && !in.given("type")) return kExitOk;
     if (reply && wants_data(in)) return print_data(in, reply->body);
     const auto volumes = reply ? read_list<CSIVolume>(reply->body) : reply.error();
-    if (!volumes) return fail(in, "Error querying CSI volumes: {}", volumes.error().message());
+    if (!volumes) return fail(in, "Error querying CSI volumes: {}", volumes.error());
     in.io.line((in.given("type") ? "" : "\n") + in.io.bold("Container Storage Interface") + "\n" +
                csi_volumes_table(*volumes));
     return kExitOk;
@@ -239,7 +239,7 @@ int list_csi_volumes(Invocation& in, api::Client& client, const std::string& nod
 
 int show_csi_volume(Invocation& in, api::Client& client) {
     const auto found = find_csi_volumes(client, in.args[0]);
-    if (!found) return fail(in, "Error querying CSI volumes: {}", found.error().message());
+    if (!found) return fail(in, "Error querying CSI volumes: {}", found.error());
     if (found->empty()) return fail(in, "No volumes with prefix or ID {} found", quoted(in.args[0]));
     if (found->size() > 1)
         return fail(in, "Prefix matched multiple volumes\n\n{}", csi_volumes_table(*found));
@@ -247,7 +247,7 @@ int show_csi_volume(Invocation& in, api::Client& client) {
     if (auto got = client.get_message(csi_path(found->front().id()), volume,
                                       {{"namespace", found->front().namespace_()}});
         !got)
-        return fail(in, "Error querying volume: {}", got.error().message());
+        return fail(in, "Error querying volume: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(volume));
     in.io.line(csi_volume_text(volume));
     if (in.on("short")) return kExitOk;
@@ -270,7 +270,7 @@ int show_csi_volume(Invocation& in, api::Client& client) {
 int delete_csi_volume(Invocation& in, api::Client& client) {
     if (const auto sent = request_with_secrets(in, client, "DELETE", csi_path(in.args[0], "/delete"), {});
         !sent)
-        return fail(in, "Error deleting volume: {}", sent.error().message());
+        return fail(in, "Error deleting volume: {}", sent.error());
     in.io.line(fmt::format("Successfully deleted volume {}!", quoted(in.args[0])));
     return kExitOk;
 }
@@ -287,7 +287,7 @@ int volume_deregister(Invocation& in) {
             return *refused;
     if (const auto sent = client->erase(csi_path(in.args[0]), {{"force", true_or_false(in.on("force"))}});
         !sent)
-        return fail(in, "Error deregistering volume: {}", sent.error().message());
+        return fail(in, "Error deregistering volume: {}", sent.error());
     in.io.line(fmt::format("Successfully deregistered volume {}!", quoted(in.args[0])));
     return kExitOk;
 }
@@ -299,7 +299,7 @@ int volume_detach(Invocation& in) {
     if (!client) return kExitError;
     CSIVolume volume;
     if (auto got = client->get_message(csi_path(in.args[0]), volume); !got)
-        return fail(in, "Error querying volume: {}", got.error().message());
+        return fail(in, "Error querying volume: {}", got.error());
     std::vector<std::string> nodes;
     for (const auto& [node, state] : volume.attached_to())
         if (id_begins_with(node, in.args[1])) nodes.push_back(node);
@@ -313,7 +313,7 @@ int volume_detach(Invocation& in) {
                     "lists them",
                     quoted(volume.id()), nodes.size(), quoted(in.args[1]));
     if (const auto sent = client->erase(csi_path(volume.id(), "/detach"), {{"node", nodes[0]}}); !sent)
-        return fail(in, "Error detaching volume: {}", sent.error().message());
+        return fail(in, "Error detaching volume: {}", sent.error());
     in.io.line(fmt::format("Volume {} is being detached from node {}", quoted(volume.id()),
                            limit_id(nodes[0], kShortId)));
     return kExitOk;
@@ -330,7 +330,7 @@ int volume_snapshot_create(Invocation& in) {
     add_flag_pairs(in, "parameter", *snapshot.mutable_parameters());
     cluster::CSISnapshotsResponse response;
     if (auto sent = client->put_message("/v1/volumes/snapshot", request, response); !sent)
-        return fail(in, "Error snapshotting volume: {}", sent.error().message());
+        return fail(in, "Error snapshotting volume: {}", sent.error());
     in.io.line(csi_snapshots_table(response));
     return kExitOk;
 }
@@ -340,7 +340,7 @@ int volume_snapshot_delete(Invocation& in) {
     if (!client) return kExitError;
     const auto sent = request_with_secrets(in, *client, "DELETE", "/v1/volumes/snapshot",
                                            {{"plugin_id", in.args[0]}, {"snapshot_id", in.args[1]}});
-    return sent ? kExitOk : fail(in, "Error deleting snapshot: {}", sent.error().message());
+    return sent ? kExitOk : fail(in, "Error deleting snapshot: {}", sent.error());
 }
 
 int volume_snapshot_list(Invocation& in) {
@@ -353,7 +353,7 @@ int volume_snapshot_list(Invocation& in) {
                                              {"next_token", in.text("page-token")}});
     cluster::CSISnapshotsResponse response;
     if (auto read = reply ? model::json::decode(reply->body, response) : Status(reply.error()); !read)
-        return fail(in, "Error querying snapshots: {}", read.error().message());
+        return fail(in, "Error querying snapshots: {}", read.error());
     in.io.line(csi_snapshots_table(response));
     show_next_page(in, *reply);
     return kExitOk;
@@ -365,7 +365,7 @@ int csi_plugin_status(Invocation& in, api::Client& client) {
     const auto wanted = in.args.empty() ? "" : in.args[0];
     const auto reply = client.get("/v1/plugins", {{"type", "csi"}, {"prefix", wanted}});
     auto found = reply ? read_list<model::CSIPlugin>(reply->body) : reply.error();
-    if (!found) return fail(in, "Error querying plugins: {}", found.error().message());
+    if (!found) return fail(in, "Error querying plugins: {}", found.error());
     if (wanted.empty()) {
         if (wants_data(in)) return print_data(in, reply->body);
         in.io.line(in.io.bold("Container Storage Interface") + "\n" + csi_plugins_table(*found));
@@ -378,7 +378,7 @@ int csi_plugin_status(Invocation& in, api::Client& client) {
     model::CSIPlugin plugin;
     if (auto got = client.get_message("/v1/plugin/csi/" + api::escape_segment(found->front().id()), plugin);
         !got)
-        return fail(in, "Error querying plugin: {}", got.error().message());
+        return fail(in, "Error querying plugin: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(plugin));
     KeyValues pairs = {{"ID", plugin.id()}, {"Provider", plugin.provider()}, {"Version", plugin.version()}};
     add_health(plugin, pairs);

@@ -154,11 +154,11 @@ std::string claims_table(const std::vector<model::HostVolumeClaim>& claims, size
 
 int submit_volume(Invocation& in, std::string_view action, std::string_view done) {
     const auto text = read_text_input(in, in.args[0], 1 << 20);
-    if (!text) return fail(in, "Error reading the volume specification: {}", text.error().message());
+    if (!text) return fail(in, "Error reading the volume specification: {}", text.error());
     const auto name = in.args[0] == "-" ? "stdin" : in.args[0];
     if (const auto csi = submit_csi_volume(in, *text, name, action == "create")) return *csi;
     auto volume = read_volume_file(in, *text, name);
-    if (!volume) return fail(in, "Error reading the volume specification: {}", volume.error().message());
+    if (!volume) return fail(in, "Error reading the volume specification: {}", volume.error());
     auto client = make_client(in);
     if (!client) return kExitError;
     cluster::VolumeWriteRequest request;
@@ -169,12 +169,12 @@ int submit_volume(Invocation& in, std::string_view action, std::string_view done
     if (auto sent = client->put_message(fmt::format("/v1/volume/host/{}", action), request, response,
                                         {{"wait", "1ms"}});
         !sent)
-        return fail(in, "Error submitting volume: {}", sent.error().message());
+        return fail(in, "Error submitting volume: {}", sent.error());
     auto& stored = *response.mutable_volume();
     in.io.line(fmt::format("{} host volume {} with ID {}", done, stored.name(), stored.id()));
     if (in.on("detach")) return kExitOk;
     if (auto ready = wait_for_node(*client, stored); !ready)
-        return fail(in, "The volume is not ready: {}", ready.error().message());
+        return fail(in, "The volume is not ready: {}", ready.error());
     in.io.line("\n" + volume_text(stored, id_length(in)));
     return kExitOk;
 }
@@ -184,7 +184,7 @@ int submit_volume(Invocation& in, std::string_view action, std::string_view done
 std::optional<HostVolume> find_volume(Invocation& in, api::Client& client) {
     const auto& typed = in.args[0];
     auto found = get_list<HostVolume>(client, "/v1/volumes", {{"type", "host"}, {"prefix", typed}});
-    if (!found) return fail(in, "Error querying volumes: {}", found.error().message()), std::nullopt;
+    if (!found) return fail(in, "Error querying volumes: {}", found.error()), std::nullopt;
     const bool named = std::ranges::count(*found, typed, &HostVolume::name) > 0;
     std::erase_if(*found, [&](const HostVolume& one) {
         return named ? one.name() != typed : typed.size() < 2 || !one.id().starts_with(typed);
@@ -214,8 +214,7 @@ std::optional<bool> names_csi_volume(Invocation& in, api::Client& client) {
 }
 
 int volume_init(Invocation& in) {
-    if (auto known = check_volume_type(in.text("type")); !known)
-        return fail_text(in, known.error().message());
+    if (auto known = check_volume_type(in.text("type")); !known) return fail_text(in, known.error());
     const bool csi = in.text("type") == "csi";
     if (in.on("json"))
         return write_example_spec(in, "volume", "volume.json",
@@ -232,8 +231,7 @@ int volume_register(Invocation& in) {
 }
 
 int volume_status(Invocation& in) {
-    if (auto known = check_volume_type(in.text("type")); !known)
-        return fail_text(in, known.error().message());
+    if (auto known = check_volume_type(in.text("type")); !known) return fail_text(in, known.error());
     auto client = make_client(in);
     if (!client) return kExitError;
     if (in.args.empty()) {
@@ -242,10 +240,10 @@ int volume_status(Invocation& in) {
         if (in.text("type") == "csi") return list_csi_volumes(in, *client, *node);
         const auto reply = client->get(
             "/v1/volumes", {{"type", "host"}, {"node_id", *node}, {"node_pool", in.text("node-pool")}});
-        if (!reply) return fail(in, "Error querying volumes: {}", reply.error().message());
+        if (!reply) return fail(in, "Error querying volumes: {}", reply.error());
         if (wants_data(in)) return print_data(in, reply->body);
         const auto volumes = read_list<HostVolume>(reply->body);
-        if (!volumes) return fail(in, "Error querying volumes: {}", volumes.error().message());
+        if (!volumes) return fail(in, "Error querying volumes: {}", volumes.error());
         if (volumes->empty()) warn_of_unknown_namespace(in, *client);
         in.io.line(in.io.bold("Dynamic Host Volumes") + "\n" + volumes_table(*volumes, id_length(in)));
         return in.given("type") ? kExitOk : list_csi_volumes(in, *client, *node);
@@ -257,7 +255,7 @@ int volume_status(Invocation& in) {
     HostVolume volume;
     if (auto got = client->get_message(volume_path(*found), volume, {{"namespace", found->namespace_()}});
         !got)
-        return fail(in, "Error querying volume: {}", got.error().message());
+        return fail(in, "Error querying volume: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(volume));
     in.io.line(volume_text(volume, id_length(in)));
     if (in.on("short")) return kExitOk;
@@ -268,8 +266,7 @@ int volume_status(Invocation& in) {
 }
 
 int volume_delete(Invocation& in) {
-    if (auto known = check_volume_type(in.text("type")); !known)
-        return fail_text(in, known.error().message());
+    if (auto known = check_volume_type(in.text("type")); !known) return fail_text(in, known.error());
     auto client = make_client(in);
     if (!client) return kExitError;
     if (const auto csi = names_csi_volume(in, *client); csi != false)
@@ -279,10 +276,10 @@ int volume_delete(Invocation& in) {
     const auto id = volume->id();
     const auto sent = client->erase(volume_path(*volume), {{"namespace", volume->namespace_()},
                                                            {"force", true_or_false(in.on("force"))}});
-    if (!sent) return fail(in, "Error deleting volume: {}", sent.error().message());
+    if (!sent) return fail(in, "Error deleting volume: {}", sent.error());
     volume->set_state(std::string(model::kVolumeDeleted));
     if (auto gone = wait_for_node(*client, *volume); !gone && gone.error().code() != Code::NotFound)
-        return fail(in, "The volume has not been removed yet: {}", gone.error().message());
+        return fail(in, "The volume has not been removed yet: {}", gone.error());
     in.io.line(fmt::format("Successfully deleted volume {}!", quoted(id)));
     return kExitOk;
 }
@@ -294,10 +291,10 @@ int volume_claim_list(Invocation& in) {
                                                           {"task_group", in.text("group")},
                                                           {"volume_name", in.text("volume-name")},
                                                           {"prefix", in.args.empty() ? "" : in.args[0]}});
-    if (!reply) return fail(in, "Error listing claims: {}", reply.error().message());
+    if (!reply) return fail(in, "Error listing claims: {}", reply.error());
     if (wants_data(in)) return print_data(in, reply->body);
     const auto claims = read_list<model::HostVolumeClaim>(reply->body);
-    if (!claims) return fail(in, "Error listing claims: {}", claims.error().message());
+    if (!claims) return fail(in, "Error listing claims: {}", claims.error());
     in.io.line(claims_table(*claims, id_length(in)));
     return kExitOk;
 }
@@ -321,7 +318,7 @@ int volume_claim_delete(Invocation& in) {
             return *refused;
     if (auto sent = client->erase("/v1/volumes/claim/" + claim.id(), {{"namespace", claim.namespace_()}});
         !sent)
-        return fail(in, "Error deleting claim: {}", sent.error().message());
+        return fail(in, "Error deleting claim: {}", sent.error());
     in.io.line(fmt::format("Task group host volume claim {} successfully deleted", claim.id()));
     return kExitOk;
 }

@@ -57,22 +57,17 @@ Status Registry::ping(http::Headers& failure) {
     client_.emplace(
         http::ClientOptions{.tls = std::move(*tls), .proxy = http::ProxyOptions::from_environment()});
 
-    const auto ask = [&](const std::string& scheme, http::Cause& cause) -> Result<Routed> {
+    const auto ask = [&](const std::string& scheme) -> Result<Routed> {
         DROVER_TRY(home_,
                    http::parse_url(scheme + (name == "docker.io" ? "registry-1.docker.io" : name) + "/v2/"));
-        return follow({.url = home_.text(), .canceller = &transfer_.canceller()}, transfer_.read_deadline(),
-                      cause);
+        return follow({.url = home_.text(), .canceller = &transfer_.canceller()}, transfer_.read_deadline());
     };
-    http::Cause cause = http::Cause::None, plain_cause = cause;
-    auto pong = ask("https://", cause);
-    const bool lacks_tls = cause == http::Cause::NoTls;
+    auto pong = ask("https://");
+    const bool lacks_tls = !pong && http::cause_of(pong.error()) == http::Cause::NoTls;
     // Docker also accepts plain HTTP on loopback.
     if (!pong && (source_.insecure || (is_loopback_registry(name) && lacks_tls)))
-        if (auto plain = ask("http://", plain_cause); plain || lacks_tls) {
-            pong = std::move(plain);
-            cause = plain_cause;
-        }
-    if (!pong) return connection_error(pong.error(), cause);
+        if (auto plain = ask("http://"); plain || lacks_tls) pong = std::move(plain);
+    if (!pong) return connection_error(pong.error());
 
     const http::Response response = http::read_error_response(*pong->reply);
     if (response.status == 401 && !is_external(pong->url)) {
@@ -136,13 +131,11 @@ http::Request Registry::make_request(std::string method, const std::string& path
 }
 
 // Follows redirects here, because each origin has its own authorization.
-Result<Registry::Routed> Registry::follow(const http::Request& request, int64_t deadline,
-                                          http::Cause& cause) {
+Result<Registry::Routed> Registry::follow(const http::Request& request, int64_t deadline) {
     DROVER_TRY(http::Url url, http::parse_url(request.url));
     for (int redirects = 0; redirects <= http::kRedirectsMax; ++redirects) {
         http::Request hop = request;
         hop.url = url.text();
-        hop.cause = &cause;
         hop.headers.emplace_back("Accept-Encoding", "identity");
         std::string sent = authorization(url);
         if (!sent.empty()) hop.headers.emplace_back("Authorization", sent);
@@ -157,10 +150,8 @@ Result<Registry::Routed> Registry::follow(const http::Request& request, int64_t 
 
 Result<Registry::Reply> Registry::send(http::Request request, bool is_blob, http::Headers& failure) {
     for (std::set<std::string> logins;;) {
-        http::Cause cause = http::Cause::None;
-        auto routed =
-            follow(request, is_blob ? transfer_.first_byte_deadline() : transfer_.read_deadline(), cause);
-        if (!routed) return connection_error(routed.error(), cause);
+        auto routed = follow(request, is_blob ? transfer_.first_byte_deadline() : transfer_.read_deadline());
+        if (!routed) return connection_error(routed.error());
         const int status = routed->reply->status();
         if (status == 200 || (is_blob && status == 206)) return std::move(routed->reply);
 
@@ -249,10 +240,8 @@ Result<std::string> Registry::fetch_token(Challenge challenge, const Credentials
         request.headers = {{"Content-Type", "application/x-www-form-urlencoded"}};
         request.body = parameters;
     }
-    http::Cause cause = http::Cause::None;
-    request.cause = &cause;
     auto response = client_->call(request, transfer_.read_deadline() - mono_now(), kDocumentBytesMax);
-    if (!response) return connection_error(std::move(response).error().context("token service"), cause);
+    if (!response) return connection_error(std::move(response).error().context("token service"));
     if (response->status != 200) {
         failure = response->headers;
         const Error error = http::service_error(request, *response).context("token service");
@@ -282,12 +271,12 @@ Error Registry::status_error(int status, const Error& cause) const {
                    cause, Retry::Yes);
 }
 
-Error Registry::connection_error(const Error& cause, http::Cause kind) const {
+Error Registry::connection_error(const Error& cause) const {
     const auto advise = [&](std::string_view summary) {
         return explain(Code::FailedPrecondition, summary, cause, Retry::Yes);
     };
     if (cause.code() == Code::Cancelled) return cause;
-    switch (kind) {
+    switch (http::cause_of(cause)) {
         case http::Cause::ProxyUnusable:  // Unavailable lets a cached image start
             return explain(Code::Unavailable,
                            "the proxy does not reach the registry; check https_proxy and no_proxy", cause,
@@ -301,6 +290,7 @@ Error Registry::connection_error(const Error& cause, http::Cause kind) const {
                 "the registry needs a valid client certificate; add one to /etc/containers/certs.d");
         case http::Cause::ExpiredCertificate:
             return advise("the registry's certificate has expired; renew it, or check this node's clock");
+        case http::Cause::WrongName:
         case http::Cause::UntrustedCertificate:
             return advise("the registry's certificate is not trusted; add its CA to /etc/containers/certs.d");
         default:

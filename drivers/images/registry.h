@@ -39,7 +39,7 @@ class Registry {
     Result<Reply> get_blob(const std::string& digest, uint64_t offset, http::Headers& failure);
 
     // Explains a failure to connect, or to read a response.
-    Error connection_error(const Error& cause, http::Cause kind = http::Cause::None) const;
+    Error connection_error(const Error& cause) const;
 
  private:
     struct Routed {
@@ -50,7 +50,7 @@ class Registry {
 
     Status ping(http::Headers& failure);
     http::Request make_request(std::string method, const std::string& path, http::Headers headers) const;
-    Result<Routed> follow(const http::Request& request, int64_t deadline, http::Cause& cause);
+    Result<Routed> follow(const http::Request& request, int64_t deadline);
     Result<Reply> send(http::Request request, bool is_blob, http::Headers& failure);
     Error blob_error(const Routed& routed, const Error& cause);
     Status log_in(const Routed& refusal, Challenge challenge, http::Headers& failure);

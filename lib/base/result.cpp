@@ -52,6 +52,22 @@ std::string_view code_name(Code code) {
 Error::Error(Code code, std::string message, Retry retry)
     : code_(code), retry_(retry), message_(valid_utf8(std::move(message))) {}
 
+Error::Error(const Error& other) = default;
+Error::Error(Error&& other) noexcept = default;
+Error& Error::operator=(const Error& other) = default;
+Error& Error::operator=(Error&& other) noexcept = default;
+Error::~Error() = default;
+
+Error Error::with_detail(std::any detail) && {
+    detail_ = std::move(detail);
+    return std::move(*this);
+}
+
+Error Error::with_message(std::string message) && {
+    message_ = valid_utf8(std::move(message));
+    return std::move(*this);
+}
+
 Error Error::context(std::string_view what) && {
     message_ = valid_utf8(fmt::format("{}: {}", what, message_));
     return std::move(*this);

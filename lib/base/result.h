@@ -2,6 +2,7 @@
 // Error and Result<T>: how every room reports failure. Code has gRPC's canonical numbers, so the wire cast is
 // one line. A function returns a Result or logs, never both. Exceptions do not cross a room border.
 #pragma once
+#include <any>
 #include <cerrno>
 #include <cstring>
 #include <optional>
@@ -44,6 +45,12 @@ class [[nodiscard]] Error {
  public:
     Error() = default;
     Error(Code code, std::string message, Retry retry = Retry::No);
+    // Not inline, because every early return would repeat their code.
+    Error(const Error& other);
+    Error(Error&& other) noexcept;
+    Error& operator=(const Error& other);
+    Error& operator=(Error&& other) noexcept;
+    ~Error();
 
     Code code() const { return code_; }
     Retry retry() const { return retry_; }
@@ -54,10 +61,20 @@ class [[nodiscard]] Error {
 
     // Adds what was being done, at a room border: `what: message`.
     Error context(std::string_view what) &&;
+    // Rewords the error, and keeps everything else.
+    Error with_message(std::string message) &&;
     Error with_retry(Retry retry) && {
         retry_ = retry;
         return std::move(*this);
     }
+
+    // A typed description, such as http::Failure, so that callers need not parse the message. It is not sent
+    // to other processes. Null if there is none of this type.
+    template <class T>
+    const T* detail() const {
+        return std::any_cast<T>(&detail_);
+    }
+    Error with_detail(std::any detail) &&;
 
     // An Error from errno (or a given value), its code mapped from the number: ENOENT is NotFound, and so on.
     static Error from_errno(std::string_view what, int number = errno);
@@ -71,6 +88,7 @@ class [[nodiscard]] Error {
     Retry retry_ = Retry::No;
     int errno_ = 0;
     std::string message_;
+    std::any detail_;
 };
 
 template <class T>

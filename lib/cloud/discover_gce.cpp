@@ -6,6 +6,7 @@
 #include "cloud/credentials.h"
 #include "cloud/metadata.h"
 #include "cloud/providers.h"
+#include "http/service_error.h"
 
 namespace drover::cloud {
 namespace {
@@ -83,7 +84,8 @@ Result<Addresses> discover_gce(const DiscoverQuery& query, const Session& sessio
     };
     Status listed = for_each_page(read_page);
     // Google does not document filters on lists, such as the tags.
-    if (!listed && listed.error().message().starts_with("bad response code: 400")) {
+    const auto* refusal = listed ? nullptr : listed.error().detail<http::ServiceStatus>();
+    if (refusal && refusal->status == 400) {
         filter.clear();
         listed = for_each_page(read_page);
     }

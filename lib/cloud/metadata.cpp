@@ -12,7 +12,8 @@ namespace {
 
 constexpr const char* kLinkLocalService = "http://169.254.169.254";
 
-bool is_silence(http::Cause cause) {
+bool is_silence(const Error& error) {
+    const http::Cause cause = http::cause_of(error);
     return cause == http::Cause::Lookup || cause == http::Cause::Connect || cause == http::Cause::Timeout;
 }
 
@@ -60,7 +61,7 @@ Status MetadataService::request_aws_token() {
 Result<http::Response> MetadataService::send(const http::Request& request) {
     for (http::Retrier retrier(session_.retry_policy(), &session_.canceller());;) {
         auto response = send_once(request);
-        if (!response && !responded_ && is_silence(cause_)) return response;
+        if (!response && !responded_ && is_silence(response.error())) return response;
         if (!response && request.method == "PUT" && response.error().code() == Code::DeadlineExceeded)
             return response;  // see request_aws_token()
         responded_ = true;
@@ -76,8 +77,6 @@ Result<http::Response> MetadataService::send(const http::Request& request) {
 }
 
 Result<http::Response> MetadataService::send_once(http::Request request) {
-    cause_ = http::Cause::None;
-    request.cause = &cause_;
     request.canceller = &session_.canceller();
     for (int redirects = 0;; ++redirects) {
         const int64_t timeout = std::min(session_.remaining_ns(), kMetadataNs);
@@ -92,7 +91,7 @@ Result<http::Response> MetadataService::send_once(http::Request request) {
 }
 
 Error MetadataService::explain_failure(Error error) const {
-    if (options_.presence == Presence::Unknown && !responded_ && is_silence(cause_))
+    if (options_.presence == Presence::Unknown && !responded_ && is_silence(error))
         error = Error(Code::NotFound, error.message());
     return std::move(error).context("metadata service");
 }

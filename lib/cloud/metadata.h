@@ -45,8 +45,7 @@ class MetadataService {
     const Options options_;
     const http::Client client_;
     bool responded_;
-    http::Cause cause_ = http::Cause::None;  // of the last request's failure
-    std::optional<std::string> aws_token_;   // empty for IMDSv1; nullopt until it has been requested
+    std::optional<std::string> aws_token_;  // empty for IMDSv1; nullopt until it has been requested
     bool aws_token_timed_out_ = false;
 };
 

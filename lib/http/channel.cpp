@@ -92,8 +92,11 @@ Status Channel::set_route() {
         return {};
     }
     auto proxy = proxy_for(client_->options.proxy, url_);
-    if (!proxy && options_.cause != nullptr) *options_.cause = Cause::ProxyUnusable;
-    DROVER_TRY(proxy_, std::move(proxy));
+    if (!proxy) {
+        const Failure failure{.cause = Cause::ProxyUnusable, .detail = proxy.error().message()};
+        return std::move(proxy).error().with_detail(failure);
+    }
+    proxy_ = std::move(*proxy);
     if (!proxy_) return {};
     for (const auto& address : numeric_address(url_.host, url_.port)) DROVER_CHECK(approve(address));
     const Url& at = proxy_->url;
@@ -153,7 +156,7 @@ Status Channel::approve(const Address& address) const {
 
 // libcurl would repeat any request after a reused connection has closed, although it may have taken effect.
 bool Channel::may_send() {
-    if (sent_ && !options_.repeatable) refusal_ = fail({.cause = Cause::Disconnected, .detail = "EOF"});
+    if (sent_ && !options_.repeatable) refusal_ = to_error({.cause = Cause::Closed, .detail = "EOF"});
     return !refusal_;
 }
 
@@ -181,14 +184,14 @@ Result<bool> Channel::run() {
         session_->run();  // a local connection is ready at once, so the next run can send without a wait
     }
     const auto code = cancelled() ? std::nullopt : session_->run();
-    if (cancelled()) return fail({Cause::Cancelled});
+    if (cancelled()) return to_error({Cause::Cancelled});
     if (refusal_) return *refusal_;
-    if (code && *code != CURLE_OK) return fail(classify(*code));
+    if (code && *code != CURLE_OK) return to_error(classify(*code));
     return code.has_value();
 }
 
 Step Channel::wait() const {
-    if (mono_now() >= options_.deadline) return fail(classify(CURLE_OPERATION_TIMEDOUT));
+    if (mono_now() >= options_.deadline) return to_error(classify(CURLE_OPERATION_TIMEDOUT));
     return session_->wait(options_.deadline);
 }
 
@@ -215,11 +218,6 @@ std::string Channel::forwarding_proxy() const {
     return proxy_ && !proxy_->socks && !url_.tls ? proxy_->name() : "";
 }
 
-Error Channel::fail(const Failure& failure) const {
-    if (options_.cause != nullptr) *options_.cause = failure.cause;
-    return to_error(failure);
-}
-
 std::optional<Failure> Channel::tls_failure(CURLcode code, bool at_proxy) const {
     if (!(at_proxy ? proxy_tls_ : tls_)) return std::nullopt;
     const TlsClient& tls = at_proxy ? session_->proxy_tls : session_->server_tls;
@@ -237,7 +235,7 @@ std::optional<Failure> Channel::tls_failure(CURLcode code, bool at_proxy) const 
     if (text.find("wrong version number") != text.npos || text.find("packet length too long") != text.npos)
         return Failure{Cause::NoTls};
     if (code == CURLE_SSL_CONNECT_ERROR && text.find("SSL routines") == text.npos)
-        return Failure{.cause = Cause::Disconnected, .detail = "tls handshake: unexpected EOF"};
+        return Failure{.cause = Cause::Closed, .detail = "tls handshake: unexpected EOF"};
     return Failure{.cause = Cause::Handshake, .detail = text};
 }
 
@@ -249,16 +247,23 @@ Failure Channel::classify(CURLcode code) const {
     if (late && sent_) return {Cause::Timeout};
     if (code == CURLE_COULDNT_RESOLVE_HOST || code == CURLE_COULDNT_RESOLVE_PROXY ||
         (late && !first_address_))
-        return {Cause::Lookup, peer.host, late ? "i/o timeout" : "no such host", proxy};
-    if (late) return {Cause::Connect, url_.authority(), "i/o timeout", proxy};
+        return {.cause = Cause::Lookup,
+                .peer = peer.host,
+                .detail = "no such host",
+                .proxy = proxy,
+                .timed_out = late};
+    if (late) return {.cause = Cause::Connect, .peer = url_.authority(), .proxy = proxy, .timed_out = true};
     if (const auto status = static_cast<int>(session_->get(CURLINFO_HTTP_CONNECTCODE));
         at_proxy && status >= 300)
         return {Cause::ProxyUnusable, url_.authority(), "", proxy, status};
     const auto number = static_cast<int>(session_->get(CURLINFO_OS_ERRNO));
     const std::string text = session_->message(code);
     if (code == CURLE_COULDNT_CONNECT && first_address_)
-        return {Cause::Connect, first_address_->text(),
-                "connect: " + (number != 0 ? errno_text(number) : text), proxy};
+        return {.cause = Cause::Connect,
+                .peer = first_address_->text(),
+                .detail = number != 0 ? errno_text(number) : text,
+                .proxy = proxy,
+                .system_errno = number};
     if (const auto tls = tls_failure(code, at_proxy); tls && (sent_ || handshakes_ > 0))
         return {tls->cause, peer.authority(), tls->detail, proxy};
     if (code == CURLE_PROXY && session_->get(CURLINFO_PROXY_ERROR) == CURLPX_REPLY_NOT_ALLOWED)
@@ -267,9 +272,9 @@ Failure Channel::classify(CURLcode code) const {
     if (at_proxy) return {Cause::ProxyUnusable, "", text, proxy};
     switch (code) {
         case CURLE_GOT_NOTHING:
-            return {.cause = Cause::Disconnected, .detail = "EOF"};
+            return {.cause = Cause::Closed, .detail = "EOF"};
         case CURLE_PARTIAL_FILE:
-            return {.cause = Cause::Disconnected, .detail = "unexpected EOF"};
+            return {.cause = Cause::Closed, .detail = "unexpected EOF"};
         case CURLE_SEND_ERROR:
         case CURLE_RECV_ERROR:
             return {.cause = Cause::Disconnected,

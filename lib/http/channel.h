@@ -22,7 +22,6 @@ class Channel {
         Use use = Use::Raw;
         int64_t deadline = kForever;
         Canceller* canceller = nullptr;
-        Cause* cause = nullptr;  // see Request
         // Whether the request may be sent again if a reused connection closes without a response.
         bool repeatable = false;
     };
@@ -48,8 +47,6 @@ class Channel {
     std::string forwarding_proxy() const;
     // Duplicates the socket of a new connection. Call it only while the transfer runs.
     Result<Socket> duplicate_socket() const;
-    Error fail(const Failure& failure) const;
-    void forget_cause() { options_.cause = nullptr; }
 
  private:
     Status set_route();

@@ -24,7 +24,6 @@ Client::Client(ClientOptions options) : state_(std::make_shared<ClientState>(std
 Result<std::unique_ptr<Exchange>> Client::begin(Request request, int64_t deadline) const {
     auto machine = std::make_unique<ExchangeMachine>(state_, std::move(request), deadline);
     DROVER_CHECK(run_to_completion([&] { return machine->advance(); }));
-    machine->forget_cause();
     return std::unique_ptr<Exchange>(new Exchange(std::move(machine)));
 }
 

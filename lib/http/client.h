@@ -55,7 +55,6 @@ struct Request {
     // credentials.
     int redirects_max = 0;
     Canceller* canceller = nullptr;  // must outlive the exchange
-    Cause* cause = nullptr;          // if set, receives the cause of a failure before the response
 };
 
 struct Response {

@@ -79,7 +79,6 @@ Status ExchangeMachine::begin() {
         Channel::Options{.use = exclusive ? Channel::Use::Exclusive : Channel::Use::Shared,
                          .deadline = deadline_,
                          .canceller = request_.canceller,
-                         .cause = request_.cause,
                          .repeatable = is_one_of(request_.method, {"GET", "HEAD", "OPTIONS"})});
     DROVER_CHECK(channel_->open());
     hop_ = {};
@@ -165,10 +164,10 @@ Status ExchangeMachine::on_header(std::string_view line) {
     Headers& headers = hop_.head.headers;
     hop_.head_bytes += line.size();
     if (hop_.head_bytes > kHeadBytesMax)
-        return channel_->fail({.cause = Cause::Malformed,
-                               .detail = fmt::format("its headers are longer than {} bytes", kHeadBytesMax)});
+        return to_error({.cause = Cause::Malformed,
+                         .detail = fmt::format("its headers are longer than {} bytes", kHeadBytesMax)});
     if (headers.size() > kHeadersMax)
-        return channel_->fail(
+        return to_error(
             {.cause = Cause::Malformed, .detail = fmt::format("it has more than {} headers", kHeadersMax)});
     if (hop_.head_done) return {};  // a trailer
     if (line.starts_with("HTTP/")) {
@@ -201,14 +200,13 @@ void ExchangeMachine::run() {
 
 // libcurl accepts a connection that closes within the headers, or without TLS's close_notify.
 Status ExchangeMachine::check_complete() const {
-    if (!hop_.head_done) return channel_->fail({.cause = Cause::Disconnected, .detail = "unexpected EOF"});
+    if (!hop_.head_done) return to_error({.cause = Cause::Closed, .detail = "unexpected EOF"});
     if (!url_.tls || client_->options.tls.allow_truncation || channel_->session().server_tls.closed_cleanly())
         return {};
     const bool framed = request_.method == "HEAD" || head().status == 204 || head().status == 304 ||
                         !head().header("content-length").empty() ||
                         to_lower(head().header("transfer-encoding")).ends_with("chunked");
-    return framed ? Status()
-                  : channel_->fail({.cause = Cause::Disconnected, .detail = "read: unexpected EOF"});
+    return framed ? Status() : to_error({.cause = Cause::Closed, .detail = "read: unexpected EOF"});
 }
 
 Status ExchangeMachine::follow(std::string_view location) {

@@ -26,7 +26,6 @@ class ExchangeMachine {
     // nullopt if no data is available yet: wait for the event from input() and call again.
     Result<std::optional<std::string>> read_now();
     Wait input(int64_t until) const { return channel_ ? channel_->session().wait(until) : Wait{}; }
-    void forget_cause() { channel_->forget_cause(); }
     Connection& upgraded() { return upgraded_; }  // only for writing
 
  private:

@@ -17,9 +17,11 @@ enum class Cause : uint8_t {
     NoTls,          // the server answered in plain text
     UntrustedCertificate,
     ExpiredCertificate,
+    WrongName,          // the certificate is for another host
     ClientCertificate,  // the server needs one, or rejected ours
     Handshake,          // any other TLS failure
     Timeout,
+    Closed,  // by the server, in an orderly way but too early
     Disconnected,
     Malformed,
 };
@@ -30,9 +32,18 @@ struct Failure {
     std::string detail = {};
     std::string proxy = {};  // "host:port", if the failure is the proxy's
     int status = 0;          // of the proxy's response to CONNECT
+    int system_errno = 0;    // of Connect
+    bool timed_out = false;  // replaces the detail of Lookup and Connect
 };
 
 // Words the failure as Go's HTTP client does, because scripts written for Nomad's CLI match that text.
+// The error has the failure as its detail.
 Error to_error(const Failure& failure);
+
+// Words the failure for people.
+std::string describe(const Failure& failure);
+
+// Returns Cause::None for any other kind of error.
+Cause cause_of(const Error& error);
 
 }  // namespace drover::http

@@ -46,7 +46,7 @@ Status Retrier::wait(Error error, const Headers& headers) {
     if (cancelled()) return make_error(Code::Cancelled, "cancelled");
     if (error.retry() == Retry::No) return error;
     const auto give_up = [&](const std::string& why) {
-        return Error(error.code(), fmt::format("{} ({})", error.message(), why), Retry::Yes);
+        return Error(error).with_message(fmt::format("{} ({})", error.message(), why));
     };
     const int64_t requested = retry_after(headers, unix_now()).value_or(0);
     const int64_t backoff = backoff_delay(policy_.first_delay_ns, policy_.delay_max_ns, failures_);

@@ -131,7 +131,8 @@ Error service_error(const Request& request, const Response& response) {
     if (!response.proxy.empty())
         message +=
             fmt::format(" (through the proxy {}; to bypass it, add the host to no_proxy)", response.proxy);
-    return {transient ? Code::Unavailable : code_for_status(response.status), message, Retry{transient}};
+    return Error(transient ? Code::Unavailable : code_for_status(response.status), message, Retry{transient})
+        .with_detail(ServiceStatus{response.status});
 }
 
 Response read_error_response(Exchange& exchange) {

@@ -5,6 +5,11 @@
 
 namespace drover::http {
 
+// The detail of service_error().
+struct ServiceStatus {
+    int status = 0;
+};
+
 // Returns "bad response code: 403: AccessDenied: ...". It quotes the code and message in the formats of AWS,
 // Google, Azure, OAuth 2.0, Vault and container registries, or a short plain-text body, and removes the
 // credentials of `request` from them.

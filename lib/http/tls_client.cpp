@@ -27,6 +27,12 @@ bool expect_names(X509_VERIFY_PARAM* param, const TlsOptions& options, const std
     return X509_VERIFY_PARAM_set1_ip_asc(param, name.c_str()) == 1 || add(name);
 }
 
+Cause verification_cause(int error) {
+    if (error == X509_V_ERR_HOSTNAME_MISMATCH || error == X509_V_ERR_IP_ADDRESS_MISMATCH)
+        return Cause::WrongName;
+    return error == X509_V_ERR_CERT_HAS_EXPIRED ? Cause::ExpiredCertificate : Cause::UntrustedCertificate;
+}
+
 bool copy_certificates(SSL_CTX* from, SSL_CTX* to) {
     SSL_CTX_set1_cert_store(to, SSL_CTX_get_cert_store(from));
     X509* const own = SSL_CTX_get0_certificate(from);
@@ -64,8 +70,7 @@ int TlsClient::on_verify(int good, X509_STORE_CTX* store) {
         identity && tls::waive_early_expiry(store, identity->expiry_clock()))
         return 1;
     const int error = X509_STORE_CTX_get_error(store);
-    self.failure_ = {.cause = error == X509_V_ERR_CERT_HAS_EXPIRED ? Cause::ExpiredCertificate
-                                                                   : Cause::UntrustedCertificate,
+    self.failure_ = {.cause = verification_cause(error),
                      .detail = visible(tls::describe(error, X509_STORE_CTX_get_current_cert(store),
                                                      X509_STORE_CTX_get_error_depth(store)))};
     return 0;

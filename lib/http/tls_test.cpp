@@ -232,10 +232,9 @@ TEST_F(TlsTest, AnHttpsProxyAndTheServerAreVerifiedSeparately) {
                 peer.relay(server.port());
             },
             {.tls = authority_.issue({name})});
-        Cause cause = Cause::None;
         const auto response = Client({.tls = tls_, .proxy = {.https = proxy.url()}})
-                                  .call({.url = "https://far.example/", .cause = &cause}, kMinute);
-        EXPECT_EQ(cause, Cause::UntrustedCertificate);
+                                  .call({.url = "https://far.example/"}, kMinute);
+        EXPECT_TRUE(!response && cause_of(response.error()) == Cause::WrongName);
         return response ? "" : replace_all(response.error().message(), std::to_string(proxy.port()), "N");
     };
     EXPECT_EQ(error("127.0.0.1"), "tls: far.example: the certificate is for 127.0.0.1");

@@ -296,8 +296,7 @@ int plugin_run(Invocation& in) {
     const auto exit = PluginRun(in).run();
     if (const int signal = Interrupts::last_signal()) return 128 + signal;
     if (!exit)
-        return fail(in, "Error running the {}: {}", in.args.size() > 1 ? "task" : "plugin",
-                    exit.error().message());
+        return fail(in, "Error running the {}: {}", in.args.size() > 1 ? "task" : "plugin", exit.error());
     if (!exit->error.empty()) return fail(in, "Error waiting for the task: {}", exit->error);
     const int code = exit->signal != 0 ? 128 + exit->signal : exit->exit_code;
     in.io.line(

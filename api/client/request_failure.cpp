@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "api/client/request_failure.h"
+
+#include "base/strings.h"
+
+namespace drover::api {
+namespace {
+
+Code code_of_status(int status) {
+    switch (status) {
+        case 400:
+            return Code::InvalidArgument;
+        case 401:
+            return Code::Unauthenticated;
+        case 403:
+            return Code::PermissionDenied;
+        case 404:
+            return Code::NotFound;
+        case 409:
+            return Code::Aborted;
+        case 429:
+            return Code::ResourceExhausted;
+        case 501:
+            return Code::Unimplemented;
+        default:
+            return Code::Internal;
+    }
+}
+
+}  // namespace
+
+std::string ErrorResponse::message() const {
+    return fmt::format("Unexpected response code: {} ({})", status, body);
+}
+
+Error response_error(int status, std::string_view body) {
+    return response_error(code_of_status(status), status, body);
+}
+
+Error response_error(Code code, int status, std::string_view body) {
+    const ErrorResponse response{status, valid_utf8(std::string(trim(body)))};
+    return Error(code, response.message()).with_detail(response);
+}
+
+Error no_response_error(Error error, const std::string& address) {
+    const auto* failure = error.detail<drover::http::Failure>();
+    if (!failure) return error;
+    NoResponse detail{address, *failure, error.message()};
+    return std::move(error).with_detail(std::move(detail));
+}
+
+}  // namespace drover::api
