@@ -361,5 +361,16 @@ TEST(HttpClient, AProxyThatIsDownIsNamed) {
               fmt::format("!proxy {0}: dial tcp {0}: connect: connection refused", address));
 }
 
+TEST(ClientReuse, AFailedLookupDoesNotAffectLaterRequests) {
+    const Client client(ClientOptions{});
+    // The label is too long for DNS, so no query is sent.
+    const std::string url = fmt::format("http://{}.invalid/", std::string(64, 'a'));
+    for (const char* connection : {"keep-alive", "keep-alive", "close", "close"}) {
+        const auto response = client.call({.url = url, .headers = {{"Connection", connection}}}, kMinute);
+        ASSERT_FALSE(response);
+        EXPECT_EQ(cause_of(response.error()), Cause::Lookup) << response.error().message();
+    }
+}
+
 }  // namespace
 }  // namespace drover::http

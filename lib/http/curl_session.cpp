@@ -129,6 +129,7 @@ Result<std::unique_ptr<CurlSession>> IdleSessions::take(const std::string& origi
 }
 
 void IdleSessions::put(std::string origin, std::unique_ptr<CurlSession> session) {
+    if (!session->succeeded()) return;
     session->reset();
     const std::lock_guard lock(mutex_);
     if (sessions_.size() == count_max_) sessions_.erase(sessions_.begin());

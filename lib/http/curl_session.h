@@ -40,6 +40,7 @@ class CurlSession {
     std::optional<CURLcode> run();
     Wait wait(int64_t deadline) const;
     std::string message(CURLcode code) const;
+    bool succeeded() const { return result_ == CURLE_OK; }
     // Ends the transfer, and clears its options.
     void reset();
 
@@ -72,6 +73,8 @@ class IdleSessions {
 
     // Returns the last session that was used for `origin`, or a new one.
     Result<std::unique_ptr<CurlSession>> take(const std::string& origin);
+    // Keeps the session only if its transfer succeeded. A failure can leave state that no reset clears: after
+    // a failed lookup, libcurl refuses some options for good.
     void put(std::string origin, std::unique_ptr<CurlSession> session);
 
  private:
