@@ -260,6 +260,18 @@ TEST_F(HostTest, AChangedConfigurationReplacesTheProcess) {
     EXPECT_FALSE(alive(first));
 }
 
+TEST_F(HostTest, AChangedProxyReplacesTheProcess) {
+    install_mock();
+    start_mock();
+    const int first = only().pid;
+    host_->stop(StopKind::Orderly);
+    host_.reset();
+    ::setenv("NO_PROXY", "registry.example", 1);
+    start_mock();
+    EXPECT_NE(only().pid, first);
+    ::unsetenv("NO_PROXY");
+}
+
 TEST_F(HostTest, APluginNoLongerInstalledIsEnded) {
     install_mock();
     start_mock();

@@ -55,6 +55,9 @@ std::string PluginSupervisor::config_hash(const Spec& spec) {
         const auto value = spec.env.find(name);
         if (value != spec.env.end()) text += "\x1e" + value->second;
     }
+    for (const auto& [name, value] : spec.env)
+        if (to_lower(name).ends_with("_proxy") || name.starts_with("SSL_CERT_"))
+            text += fmt::format("\x1e{}={}", name, value);
     return hash_text(text);
 }
 
