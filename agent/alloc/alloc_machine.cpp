@@ -294,6 +294,11 @@ void AllocMachine::on(const alloc_event::Destroy&) {
 // ---- termination
 
 void AllocMachine::end() {
+    // The servers may replace an allocation that has ended, so the next agent must not carry out a restart.
+    if (!record_.restart().tasks().empty()) {
+        record_.clear_restart();
+        persist();
+    }
     // The termination time is persisted only after a server acknowledges the terminal status. Until then, a
     // restarted agent runs end() again.
     if (record_.terminal_at_ns() == 0) record_.set_terminal_at_ns(now_ns_);
