@@ -63,7 +63,7 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
             std::ranges::binary_search(controls->second.cancelled(), index.second))
             continue;
         // Nor one of a stopped job that has been shown as cancelled while only a lost attempt was left.
-        if (job.stop() && was_lost(*all[0]) && all[0]->brief.end_cause == model::END_SUCCEEDED &&
+        if (job.stop() && was_lost(*all[0]) && all[0]->brief.end_cause != model::END_NONE &&
             std::ranges::all_of(all, [](const AllocPtr& one) { return one->brief.client_terminal; }))
             continue;
         results.decide(job, all);
