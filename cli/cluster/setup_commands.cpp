@@ -201,11 +201,9 @@ Result<Profile> profile_for_other_server(const std::string& origin, const std::s
     server.options.tls.ca_file = profile->ca_file;
     server.options.tls.server_name = profile->tls_server_name;
     if (const auto verified = server.call("/v1/cluster/ca?stale"); !verified)
-        return Error(verified.error())
-            .with_message(fmt::format(
-                "cannot verify that {} is a server of the profile's cluster: {}\nCheck that this "
-                "machine is a server, not a client, and that this is its HTTPS port (4646 by default).",
-                origin, verified.error().message()));
+        return with_server_advice(
+            Error(verified.error())
+                .context(fmt::format("cannot verify that {} is a server of the profile's cluster", origin)));
     DROVER_CHECK(check_acl_token(server, token));
     if (!token.empty()) profile->token = token;
     return std::move(*profile);

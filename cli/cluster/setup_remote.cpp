@@ -26,6 +26,16 @@ Result<std::string> parse_server_origin(const std::string& address) {
            join_host_port(parsed->host, parsed->port ? parsed->port : kDefaultHttpPort);
 }
 
+Error with_server_advice(Error error) {
+    const auto* failure = error.detail<http::Failure>();
+    auto text = fmt::format("{}\n{}", error.message(),
+                            failure && !failure->proxy.empty()
+                                ? "Check the proxy, or add the server's host to no_proxy."
+                                : "Check that a server, not a client, is running there, and that this is its "
+                                  "HTTPS port (4646 by default).");
+    return std::move(error).with_message(std::move(text));
+}
+
 Result<PinnedServer> connect_pinned(const std::string& origin, const std::string& fingerprint,
                                     const http::ProxyOptions& proxy) {
     constexpr std::string_view kPath = "/v1/cluster/ca?stale";
@@ -36,11 +46,8 @@ Result<PinnedServer> connect_pinned(const std::string& origin, const std::string
     unverified.options.tls.skip_verify = true;
     cluster::ClusterCAResponse claimed;
     if (const auto fetched = unverified.call(kPath, "", &claimed); !fetched)
-        return Error(fetched.error())
-            .with_message(
-                fmt::format("cannot get the cluster's CA from {}: {}\nCheck that a server is running there, "
-                            "and that this is its HTTPS port (4646 by default).",
-                            origin, fetched.error().message()));
+        return with_server_advice(
+            Error(fetched.error()).context("cannot get the cluster's CA from " + origin));
     auto& trust = server.endpoint.options.tls;
     for (const auto& authority : claimed.authorities())
         if (const auto actual = tls::fingerprint(authority.certificate()); actual && *actual == fingerprint)

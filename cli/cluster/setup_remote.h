@@ -41,4 +41,7 @@ auto retry_while_unavailable(const Step& step) {
     }
 }
 
+// Adds the next step to the error of the first request to a server.
+Error with_server_advice(Error error);
+
 }  // namespace drover::cli

@@ -251,6 +251,8 @@ int snapshot_finish(Invocation& in) {
         return kExitOk;
     }
     in.io.line(missing_nodes_table(status) + "\n");
+    in.io.warn_line(
+        "A job that moved to a sticky volume on one of these nodes may continue on its earlier volume.");
     if (!in.on("yes"))
         if (const auto code =
                 refusal(in, "Mark these nodes down, and replace their tasks even if they still run?",

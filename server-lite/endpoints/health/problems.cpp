@@ -145,12 +145,14 @@ void add_restore_problems(const State& state, const model::Node& node, const Pro
                     node.status_updated_at() * kSecond);
     std::set<std::string> diverged;
     for (const auto& kept : node.restore().kept())
-        for (const auto& volume : diverged_volumes(state, node, kept)) diverged.insert(volume->id());
-    for (const auto& id : diverged)
-        subject.add("volume-diverged", kSeverityWarning,
-                    fmt::format("Volume {:.8} was written after the restored snapshot, but its job now uses "
-                                "another volume. Copy the data that you need, and then delete the volume",
-                                id));
+        for (const auto& volume : diverged_volumes(state, node, kept))
+            if (diverged.insert(volume->id()).second)
+                subject.add(
+                    "volume-diverged", kSeverityWarning,
+                    fmt::format("Volume {0:.8} was written after the restored snapshot, but its job now uses "
+                                "another volume. Copy the data that you need, and then delete the volume. "
+                                "Run: drover volume status -type host {0:.8}",
+                                volume->id()));
     if (const auto disks = std::ranges::count_if(node.restore().kept(), &model::KeptAllocation::sticky_data))
         subject.add("disk-kept", kSeverityWarning,
                     fmt::format("{} sticky {} not in the restored snapshot, and will be kept for a week. "
