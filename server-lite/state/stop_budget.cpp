@@ -98,8 +98,7 @@ void StopBudget::add(const ServiceReplica& replica, const model::TaskGroup& grou
     if (serving && operation_.kind == StopOperation::Drain &&
         state_.node(record.brief.node_id)->has_drain_strategy())
         return;
-    if (untried ||
-        (!steady && !is_paused(*record.alloc) && served_until(state_, replica.record) >= operation_.began))
+    if (untried || (!steady && served_until(state_, replica.record) >= operation_.began))
         unavailable_.insert(id);
 }
 
