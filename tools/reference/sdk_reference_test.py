@@ -41,7 +41,8 @@ class Declarations:
 
     def visit(self, node: dict[str, Any], scope: str) -> None:
         kind, name, children = node["kind"], node.get("name", ""), node.get("inner", [])
-        if node.get("isImplicit") or name.endswith("detail") or not kind.endswith("Decl"):
+        internal = kind == "NamespaceDecl" and name.endswith("detail")
+        if node.get("isImplicit") or internal or not kind.endswith("Decl"):
             return
         if kind in TEMPLATES:
             self.visit(next(child for child in children if child["kind"] in TYPES | FUNCTIONS
