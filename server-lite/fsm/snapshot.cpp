@@ -214,7 +214,7 @@ Status StateReader::put(ParsedRecord& record) {
                 QuotaUse(record.with_resources->allocated_resources()));
         if (holds_resources(alloc))
             count_requests(state_.request_mix, alloc, record.with_resources->allocated_resources(), 1);
-        index_failed_replica(state_, nullptr, &alloc);
+        index_replica_at_risk(state_, nullptr, &alloc);
         rows_.of<T>().push_back(std::move(record.alloc));
     } else {
         using Row = typename T::Row;

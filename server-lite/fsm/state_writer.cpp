@@ -314,7 +314,7 @@ StateWriter::OnNode& StateWriter::on_node(std::string_view node_id) {
 void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* after,
                                   const model::Allocation* given) {
     if (before && after) recount_requests(s_.request_mix, *before, *after);
-    index_failed_replica(s_, before, after);
+    index_replica_at_risk(s_, before, after);
     const auto change = [&](bool (*has)(const AllocRecord&)) {
         return static_cast<int>(after && has(*after)) - static_cast<int>(before && has(*before));
     };

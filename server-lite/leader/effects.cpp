@@ -18,7 +18,7 @@ void add_kept_capacity(const AllocRecord& failed, const State& state, Effects& o
 }
 
 void add_kept_capacity(const std::string& ns, const std::string& job_id, const State& state, Effects& out) {
-    if (state.failed_replicas.empty()) return;
+    if (state.at_risk_replicas.empty()) return;
     for (const auto& failed : replicas_at_risk(state, job_key(ns, job_id)))
         add_kept_capacity(*failed, state, out);
 }
@@ -28,7 +28,7 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
     if (after && !alloc.deployment_id.empty()) out.deployments.emplace(alloc.deployment_id);
     if (before && may_need_replacement(*before) && !(after && may_need_replacement(*after)))
         add_kept_capacity(*before, state, out);
-    if (!after && !state.failed_replicas.empty() &&
+    if (!after && !state.at_risk_replicas.empty() &&
         !replicas_at_risk(state, job_key(alloc.ns, alloc.job_id)).empty())
         add_kept_capacity(*before, state, out);  // it may have been the predecessor of one of them
     // A lower priority frees its resources for the jobs that can now preempt it.

@@ -9,7 +9,7 @@
 namespace drover::server {
 namespace {
 
-std::string failed_replica_key(const AllocRecord& record) {
+std::string at_risk_key(const AllocRecord& record) {
     return pair_key(job_key(record.brief.ns, record.brief.job_id), record.brief.id);
 }
 
@@ -121,16 +121,16 @@ AllocPtr updated_predecessor(const State& state, const AllocRecord& record) {
     return previous && previous->brief.stop_reason == model::STOP_UPDATING ? previous : nullptr;
 }
 
-void index_failed_replica(State& state, const AllocRecord* before, const AllocRecord* after) {
+void index_replica_at_risk(State& state, const AllocRecord* before, const AllocRecord* after) {
     if (after && may_need_replacement(*after))
-        state.failed_replicas.set(failed_replica_key(*after), {});
+        state.at_risk_replicas.set(at_risk_key(*after), {});
     else if (before && may_need_replacement(*before))
-        state.failed_replicas.erase(failed_replica_key(*before));
+        state.at_risk_replicas.erase(at_risk_key(*before));
 }
 
 std::vector<AllocPtr> replicas_at_risk(const State& state, const std::string& job) {
     std::vector<AllocPtr> found;
-    state.failed_replicas.scan_prefix(job.empty() ? "" : pair_key(job, ""),
+    state.at_risk_replicas.scan_prefix(job.empty() ? "" : pair_key(job, ""),
                                       [&](std::string_view key, std::monostate) {
                                           if (auto record = state.alloc(key.substr(key.rfind('\0') + 1)))
                                               found.push_back(std::move(record));

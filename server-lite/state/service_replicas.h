@@ -25,8 +25,8 @@ bool is_failed_replica(const AllocRecord& record);
 bool may_need_replacement(const AllocRecord& record);
 // Returns the allocation that served before an update made way for this unproven one, or null.
 AllocPtr updated_predecessor(const State& state, const AllocRecord& record);
-// Updates State::failed_replicas, which has all that may need a replacement. Either record may be null.
-void index_failed_replica(State& state, const AllocRecord* before, const AllocRecord* after);
+// Updates State::at_risk_replicas, which has all that may need a replacement. Either record may be null.
+void index_replica_at_risk(State& state, const AllocRecord* before, const AllocRecord* after);
 // Returns those of the job with this key, or of all jobs.
 std::vector<AllocPtr> replicas_at_risk(const State& state, const std::string& job = "");
 

@@ -165,7 +165,7 @@ struct State {
     Table<std::shared_ptr<const QuotaUse>>
         stopping_use;  // by pair_key(namespace, node ID); see is_stopping()
 
-    Table<std::monostate> failed_replicas;  // see service_replicas.h
+    Table<std::monostate> at_risk_replicas;  // see service_replicas.h
 
     Table<int64_t> stored_bytes;  // by namespace; see count_stored_bytes()
 
