@@ -100,8 +100,8 @@ Status ClientAgent::Impl::start() {
         std::make_unique<NodeMetrics>(NodeMetrics::Sources{*registry_, *host_, *devices_, logd_.get()},
                                       options_.config->telemetry(), *this->node(), client_.alloc_dir());
     disks_ = std::make_unique<DiskMonitor>(
-        with_data_root({client_.state_dir(), client_.alloc_dir()}, *options_.config), *registry_,
-        [this] { change_node([this](model::Node& own) { disks_->apply(own); }); });
+        with_data_root({client_.state_dir(), client_.alloc_dir()}, *options_.config), client_.alloc_dir(),
+        *registry_, [this] { change_node([this](model::Node& own) { disks_->apply(own); }); });
     make_link();
     device_claims_->load(store_->take_device_claims(), known);
     make_service();
@@ -110,7 +110,8 @@ Status ClientAgent::Impl::start() {
     registry_->load(std::move(contents_.allocs));
     if (options_.shutting_down) registry_->begin_shutdown();
     device_claims_->begin_releases([this] { return runner_deps_->tasks.reaper->abandoned(); });
-    disks_->start();
+    disks_->start([this] { return volumes_->created(); });
+    oom_watcher_ = std::make_unique<OomWatcher>(io_, *registry_);
     host_->when_settled(kSettleNs, [this] { link_->start(); });
     look_around_later();
     return {};

@@ -33,6 +33,7 @@
 #include "agent/metrics/disk_monitor.h"
 #include "agent/metrics/host_stats.h"
 #include "agent/metrics/node_metrics.h"
+#include "agent/metrics/oom_watcher.h"
 #include "agent/metrics/usage_reporter.h"
 #include "agent/network/alloc_network.h"
 #include "agent/node_metadata.h"
@@ -132,6 +133,7 @@ class ClientAgent::Impl {
     std::unique_ptr<NodeService> service_;
     boost::asio::steady_timer gc_timer_;
     std::unique_ptr<DiskMonitor> disks_;
+    std::unique_ptr<OomWatcher> oom_watcher_;
     std::unique_ptr<MemoryProtector> protector_;
     bool stopped_ = false;
     std::mutex stop_mutex_;

@@ -16,7 +16,7 @@ int64_t AllocRunner::disk_size_mb() const {
 }
 
 AllocRunner::DiskUse AllocRunner::disk_use() const {
-    return {id_, disk_bytes_, static_cast<uint64_t>(disk_size_mb()) << 20,
+    return {id_, directory_usage_, driver_usage_, static_cast<uint64_t>(disk_size_mb()) << 20,
             required_isolation(alloc_->isolation())};
 }
 
@@ -34,27 +34,28 @@ void AllocRunner::measure_disk(int64_t age_max_ns, std::function<void(const Disk
 }
 
 void AllocRunner::start_measuring_disk() {
-    const auto sum = std::make_shared<std::atomic<uint64_t>>(0);
+    const auto sum = std::make_shared<DiskUse>();
     auto finish = on_strand([sum, began = mono_now()](AllocRunner& self) {
-        self.disk_bytes_ = sum->load();
+        self.directory_usage_ = sum->directory;
+        self.driver_usage_ = sum->drivers;
+        self.disk_bytes_ = (sum->directory + sum->drivers).bytes;
         self.disk_measured_at_ns_ = mono_now();
         self.disk_measuring_ns_ = self.disk_measured_at_ns_ - began;
         for (const auto& done : std::exchange(self.disk_waiters_, {})) done(self.disk_use());
     });
     // Finishes when the last part has dropped its reference.
     const std::shared_ptr<void> parts(nullptr, [finish](void*) mutable { finish(); });
-    run_on(deps_.removal_pool, [dir = dir_, sum, parts] { *sum += dir.used_bytes(); });
+    run_on(deps_.removal_pool, [dir = dir_, sum, parts] { sum->directory = dir.usage(); });
     if (disk_use().isolation == Isolation::Restricted) return;  // its file system holds everything
-    for (const auto& [name, task] : tasks_) task->disk_usage([sum, parts](uint64_t bytes) { *sum += bytes; });
+    for (const auto& [name, task] : tasks_)
+        task->disk_usage([sum, parts](sdk::TaskStorage stored) {
+            sum->drivers = sum->drivers + FileUsage{stored.bytes, stored.inodes};
+        });
 }
 
-void AllocRunner::evict_for_disk() {
+void AllocRunner::evict_for_disk(const std::string& reason) {
     if (terminal() || detached_) return;
-    auto event = events::disk_exceeded(
-        unix_now(),
-        fmt::format("Evicted: the node's disk is nearly full, and the allocation uses {} MB of its {} MB; "
-                    "raise ephemeral_disk.size",
-                    disk_bytes_ >> 20, disk_size_mb()));
+    auto event = events::disk_exceeded(unix_now(), reason);
     event.set_fails_task(true);
     for (auto& [name, task] : tasks_) task->input(task_event::Kill{{event}, true});
     evaluate_soon();

@@ -156,6 +156,11 @@ void AllocRunner::driver_event(const sdk::TaskEvent& event) {
         forward(event.task_name, task_event::Reachability{event.task_id, why->second});
 }
 
+void AllocRunner::check_oom_kills() {
+    if (terminal() || detached_) return;
+    for (const auto& [name, task] : tasks_) task->check_oom_kills();
+}
+
 void AllocRunner::log_disk_full(const std::string& task, const std::string& message) {
     forward(task, task_event::Note{events::disk_exceeded(unix_now(), message)});
 }

@@ -87,18 +87,20 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     using Samples = std::map<std::string, sdk::TaskStats>;
     void stats(const std::string& task, std::function<void(Result<Samples>)> done);
     void driver_event(const sdk::TaskEvent& event);
+    void check_oom_kills();
     void log_disk_full(const std::string& task, const std::string& message);
 
     // Defined in alloc_disk.cpp.
     struct DiskUse {
         std::string alloc_id;
-        uint64_t used_bytes = 0, size_bytes = 0;
+        FileUsage directory, drivers;
+        uint64_t size_bytes = 0;
         Isolation isolation = Isolation::Privileged;
     };
     // Calls `done` on the strand. Reuses a measurement of up to `age_max_ns`, or older if measuring is slow.
     void measure_disk(int64_t age_max_ns, std::function<void(const DiskUse&)> done);
     uint64_t disk_bytes() const { return disk_bytes_; }  // any thread: the latest measurement
-    void evict_for_disk();                               // fails all tasks at once
+    void evict_for_disk(const std::string& reason);      // fails all tasks at once
 
     bool terminal() const { return terminal_at_ns() != 0; }  // every task is dead
     int64_t terminal_at_ns() const { return machine_.record().terminal_at_ns(); }
@@ -180,6 +182,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     boost::asio::steady_timer timer_;
     std::atomic<bool> keeps_disk_;
     std::atomic<uint64_t> disk_bytes_ = 0;
+    FileUsage directory_usage_, driver_usage_;
     int64_t disk_measured_at_ns_ = 0, disk_measuring_ns_ = 0;  // monotonic time, and how long it took
     std::vector<std::function<void(const DiskUse&)>> disk_waiters_;
     std::atomic<HandoverWait> handover_wait_ = HandoverWait::None;

@@ -124,9 +124,9 @@ void AllocDir::release_unused_space() const {
     DiskImage(root_, id_).release_unused_space();
 }
 
-uint64_t AllocDir::used_bytes() const {
+FileUsage AllocDir::usage() const {
     const auto in_image = DiskImage(root_, id_).used_bytes();
-    return in_image ? *in_image : tree_disk_bytes(path_);
+    return in_image ? FileUsage{.bytes = *in_image, .inodes = 1} : tree_usage(path_);
 }
 
 Status AllocDir::build() const {

@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "base/directory.h"
+#include "base/disk_usage.h"
 #include "base/fd.h"
 #include "base/result.h"
 
@@ -56,7 +57,7 @@ class AllocDir {
     // Puts the directory on a file system of this size (disk_image.h). Call it before build().
     Status limit_size(int64_t size_mb) const;
     void release_unused_space() const;  // of that file system, once the allocation has ended
-    uint64_t used_bytes() const;
+    FileUsage usage() const;
 
     // Makes what is missing; again is fine. Closed to all but root until a task comes by path.
     Status build() const;

@@ -102,7 +102,7 @@ class Driver {
     // fails, destroy_task(Force) before anything is started anew.
     virtual void start_task(sdk::TaskConfig config, Done<sdk::StartedTask> done) = 0;
     virtual void recover_task(sdk::TaskHandle handle, Done<void> done) = 0;
-    virtual void task_disk_usage(const std::string& task_id, Done<uint64_t> done) = 0;
+    virtual void task_disk_usage(const std::string& task_id, Done<sdk::TaskStorage> done) = 0;
     // See sdk::Driver::prefetch_task(). Waits for an instance, as start_task does.
     virtual void prefetch_task(sdk::TaskConfig config, Done<void> done) = 0;
 

@@ -421,7 +421,7 @@ void DriverClient::confine_task(const std::string& task_id, const std::string& s
     (*instance)->rpc->confine_task(task_id, shared_cpus, std::move(done));
 }
 
-void DriverClient::task_disk_usage(const std::string& task_id, Done<uint64_t> done) {
+void DriverClient::task_disk_usage(const std::string& task_id, Done<sdk::TaskStorage> done) {
     auto instance = holding("TaskDiskUsage", task_id);
     if (!instance) return fail(done, std::move(instance).error());
     (*instance)->rpc->task_disk_usage(task_id, std::move(done));

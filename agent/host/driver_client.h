@@ -60,7 +60,7 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
                    Done<void> done) override;
     void destroy_task(const std::string& task_id, Destroy how, Done<void> done) override;
     void signal_task(const std::string& task_id, const std::string& signal, Done<void> done) override;
-    void task_disk_usage(const std::string& task_id, Done<uint64_t> done) override;
+    void task_disk_usage(const std::string& task_id, Done<sdk::TaskStorage> done) override;
     void prefetch_task(sdk::TaskConfig config, Done<void> done) override;
     void confine_task(const std::string& task_id, const std::string& shared_cpus, Done<void> done) override;
     void inspect_task(const std::string& task_id, Done<sdk::TaskStatus> done) override;

@@ -236,13 +236,14 @@ void PluginRpc::start_task(const sdk::TaskConfig& config, Done<sdk::StartedTask>
 }
 
 // Without a deadline, since a layer may hold millions of files.
-void PluginRpc::task_disk_usage(const std::string& task_id, Done<uint64_t> done) {
+void PluginRpc::task_disk_usage(const std::string& task_id, Done<sdk::TaskStorage> done) {
     using Response = driverpb::TaskDiskUsageResponse;
     driverpb::TaskDiskUsageRequest request;
     request.set_task_id(task_id);
     impl_->unary<Response>("TaskDiskUsage", 0, std::move(request),
                            [done = std::move(done)](Result<Response> response) {
-                               response ? done(response->bytes()) : done(std::move(response).error());
+                               response ? done(sdk::TaskStorage{response->bytes(), response->inodes()})
+                                        : done(std::move(response).error());
                            });
 }
 

@@ -76,7 +76,7 @@ class PluginRpc {
     void stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal,
                    Done<void> done);
     void destroy_task(const std::string& task_id, bool force, Done<void> done);
-    void task_disk_usage(const std::string& task_id, Done<uint64_t> done);
+    void task_disk_usage(const std::string& task_id, Done<sdk::TaskStorage> done);
     void list_tasks(Done<std::vector<std::string>> done);
     void prefetch_task(const sdk::TaskConfig& config, Done<void> done);
     void confine_task(const std::string& task_id, const std::string& shared_cpus, Done<void> done);

@@ -15,27 +15,19 @@ constexpr std::chrono::seconds kFreeSpacePeriod{2};
 constexpr int64_t kMeasurePeriodNs = kMinute;
 constexpr int64_t kMeasureTimeoutNs = kMinute;  // for one allocation, so that a hung driver delays no other
 constexpr int64_t kEvictionTimeoutNs = 2 * kMinute;  // its files stay while the servers are unreachable
-constexpr double kRecoveryMargin = 1.2;              // keeps the node from flapping
 constexpr size_t kReportedUsers = 3;
 
 }  // namespace
 
-const AllocRunner::DiskUse* choose_eviction(const DiskUses& uses) {
-    const auto excess = [](const AllocRunner::DiskUse& use) -> uint64_t {
-        const bool exceeds = use.isolation == Isolation::Baseline && use.used_bytes > use.size_bytes;
-        return exceeds ? use.used_bytes - use.size_bytes : 0;
-    };
-    const auto worst = std::ranges::max_element(uses, {}, excess);
-    return worst != uses.end() && excess(*worst) > 0 ? &*worst : nullptr;
-}
-
-DiskMonitor::DiskMonitor(std::vector<std::string> directories, AllocRegistry& registry,
+DiskMonitor::DiskMonitor(std::vector<std::string> directories, std::string alloc_dir, AllocRegistry& registry,
                          std::function<void()> pressure_changed)
     : directories_(std::move(directories)),
+      alloc_dir_(std::move(alloc_dir)),
       registry_(registry),
       pressure_changed_(std::move(pressure_changed)) {}
 
-void DiskMonitor::start() {
+void DiskMonitor::start(VolumeMeter::List volumes) {
+    volumes_ = std::move(volumes);
     check_free_space();  // before the node registers
     thread_ = std::thread([this] { run(); });
 }
@@ -47,6 +39,7 @@ void DiskMonitor::stop() {
     }
     stopped_.notify_one();
     if (thread_.joinable()) thread_.join();
+    meter_.reset();
 }
 
 void DiskMonitor::apply(model::Node& node) const {
@@ -60,11 +53,8 @@ void DiskMonitor::apply(model::Node& node) const {
 void DiskMonitor::report(model::NodeReport& report) const {
     const std::lock_guard lock(mutex_);
     report.set_full_disk(full_directory_);
-    for (const auto& use : largest_) {
-        auto& user = *report.add_disk_users();
-        user.set_alloc_id(use.alloc_id);
-        user.set_bytes(use.used_bytes);
-    }
+    report.set_short_of_inodes(short_of_inodes_);
+    for (const auto& user : largest_) *report.add_disk_users() = user;
 }
 
 void DiskMonitor::run() {
@@ -72,9 +62,11 @@ void DiskMonitor::run() {
     for (std::unique_lock lock(mutex_);
          !stopped_.wait_for(lock, kFreeSpacePeriod, [this] { return stopping_; });) {
         lock.unlock();
-        if (check_free_space()) {
+        if (const auto shortages = check_free_space(); !shortages.empty()) {
             registry_.collect_by_rules();
-            relieve(measure(kSecond));
+            const auto uses = measure(kSecond);
+            find_largest(shortages.front(), uses);
+            relieve(uses);
         } else if (mono_now() - measured_at >= kMeasurePeriodNs) {
             measure(kMeasurePeriodNs / 2);
             measured_at = mono_now();
@@ -83,24 +75,31 @@ void DiskMonitor::run() {
     }
 }
 
-// Returns true while a disk is nearly full.
-bool DiskMonitor::check_free_space() {
+std::vector<DiskShortage> DiskMonitor::check_free_space() {
     const bool before = pressure_;  // only this thread writes it
-    const bool now = std::ranges::any_of(directories_, [&](const auto& dir) {
-        return is_disk_nearly_full(dir, before ? kRecoveryMargin : 1);
-    });
+    std::vector<DiskShortage> shortages;
+    for (const auto& dir : directories_) {
+        const auto space = read_disk_space(dir);
+        for (const bool of_inodes : {false, true})
+            if ((of_inodes ? space.inodes : space.bytes).missing(before ? kRecoveryMargin : 1) > 0)
+                shortages.push_back(
+                    {space, of_inodes, device_of(dir) == device_of(alloc_dir_), device_of(dir)});
+    }
+    const bool now = !shortages.empty();
+    if (!now) meter_.reset();
     const auto full = std::ranges::find_if(directories_, is_disk_full);
     {
         const std::lock_guard lock(mutex_);
         pressure_ = now;
+        short_of_inodes_ = now && shortages.front().of_inodes;
         full_directory_ = full == directories_.end() ? "" : *full;
         if (!now) largest_.clear();
     }
-    if (now == before) return now;
+    if (now == before) return shortages;
     log::warn("client", now ? "the disk is nearly full; accepting no new allocations"
                             : "the disk has free space again");
     pressure_changed_();
-    return now;
+    return shortages;
 }
 
 // One at a time, to leave the disk to the tasks.
@@ -131,23 +130,39 @@ bool DiskMonitor::is_evicting() {
     return true;
 }
 
-void DiskMonitor::relieve(DiskUses uses) {
-    std::ranges::sort(uses, std::greater(), &AllocRunner::DiskUse::used_bytes);
-    {
-        const std::lock_guard lock(mutex_);
-        largest_.assign(uses.begin(),
-                        uses.begin() + static_cast<ptrdiff_t>(std::min(uses.size(), kReportedUsers)));
-    }
+void DiskMonitor::find_largest(const DiskShortage& shortage, const DiskUses& uses) {
+    std::vector<model::NodeReport::DiskUser> users;
+    const auto add = [&](FileUsage usage) -> auto& {
+        auto& user = users.emplace_back();
+        user.set_bytes(usage.bytes);
+        user.set_inodes(usage.inodes);
+        return user;
+    };
+    for (const auto& use : uses) add(shortage.part_of(use)).set_alloc_id(use.alloc_id);
+    if (!meter_ || meter_->device() != shortage.device) meter_.emplace(volumes_, shortage.device);
+    for (const auto& [id, usage] : meter_->poll()) add(usage).set_volume_id(id);
+    std::ranges::sort(users, std::greater(), [&](const auto& user) {
+        return shortage.amount({user.bytes(), user.inodes()});
+    });
+    users.resize(std::min(users.size(), kReportedUsers));
+    const std::lock_guard lock(mutex_);
+    largest_ = std::move(users);
+}
+
+void DiskMonitor::relieve(const DiskUses& uses) {
+    if (is_evicting()) return;
     // The last eviction may have freed enough during the measurement.
-    if (is_evicting() || !check_free_space()) return;
-    const auto* victim = choose_eviction(uses);
-    const auto runner = victim ? registry_.find(victim->alloc_id) : nullptr;
-    if (!runner) return;
-    log::warn("client", "evicting an allocation that exceeds its disk size",
-              {{"alloc_id", victim->alloc_id}, {"used_mb", victim->used_bytes >> 20}});
-    evicted_ = victim->alloc_id;
-    evicted_at_ns_ = mono_now();
-    run_on(runner->strand(), [runner] { runner->evict_for_disk(); });
+    for (const auto& shortage : check_free_space()) {
+        const auto victim = choose_eviction(shortage, uses);
+        const auto runner = victim ? registry_.find(victim->alloc_id) : nullptr;
+        if (!victim || !runner) continue;
+        log::warn("client", "evicting an allocation that exceeds its disk size",
+                  {{"alloc_id", victim->alloc_id}, {"reason", victim->reason}});
+        evicted_ = victim->alloc_id;
+        evicted_at_ns_ = mono_now();
+        return run_on(runner->strand(),
+                      [runner, reason = victim->reason] { runner->evict_for_disk(reason); });
+    }
 }
 
 }  // namespace drover::agent

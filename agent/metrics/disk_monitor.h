@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Watches the agent's disks. While one is nearly full, the node takes no new work, reports its largest
-// allocations, and evicts baseline allocations that exceed their size, one at a time. Thread-safe.
+// allocations and volumes, and evicts the allocations that cause it, one at a time. Thread-safe.
 #pragma once
 #include <condition_variable>
 #include <functional>
@@ -10,22 +10,19 @@
 #include <vector>
 
 #include "agent/alloc/alloc_registry.h"
+#include "agent/metrics/disk_eviction.h"
+#include "agent/metrics/volume_meter.h"
 #include "proto/model/agent_report.pb.h"
 
 namespace drover::agent {
 
-using DiskUses = std::vector<AllocRunner::DiskUse>;
-
-// Returns the baseline allocation that is furthest above its size, or null.
-const AllocRunner::DiskUse* choose_eviction(const DiskUses& uses);
-
 class DiskMonitor {
  public:
     // `pressure_changed` is called on the monitor's thread. The registry's runners must outlive stop().
-    DiskMonitor(std::vector<std::string> directories, AllocRegistry& registry,
+    DiskMonitor(std::vector<std::string> directories, std::string alloc_dir, AllocRegistry& registry,
                 std::function<void()> pressure_changed);
     ~DiskMonitor() { stop(); }
-    void start();
+    void start(VolumeMeter::List volumes);
     void stop();
 
     // Neither of these touches a disk.
@@ -34,14 +31,18 @@ class DiskMonitor {
 
  private:
     void run();
-    bool check_free_space();
+    std::vector<DiskShortage> check_free_space();
     DiskUses measure(int64_t age_max_ns);
-    void relieve(DiskUses uses);
+    void find_largest(const DiskShortage& shortage, const DiskUses& uses);
+    void relieve(const DiskUses& uses);
     bool is_evicting();
 
     const std::vector<std::string> directories_;
+    const std::string alloc_dir_;
     AllocRegistry& registry_;
     const std::function<void()> pressure_changed_;
+    VolumeMeter::List volumes_;
+    std::optional<VolumeMeter> meter_;  // while a disk is nearly full
     std::string evicted_;  // until its files are gone
     int64_t evicted_at_ns_ = 0;
 
@@ -50,7 +51,8 @@ class DiskMonitor {
     bool stopping_ = false;
     bool pressure_ = false;
     std::string full_directory_;
-    DiskUses largest_;
+    bool short_of_inodes_ = false;
+    std::vector<model::NodeReport::DiskUser> largest_;
     std::thread thread_;
 };
 

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/metrics/task_counts.h"
 
+#include "agent/task/events.h"
 #include "base/clock.h"
+#include "base/strings.h"
 #include "model/status.h"
 #include "ports/metrics.h"
 
@@ -14,16 +16,22 @@ constexpr std::array kTaskCountNames = {"client.allocs.running", "client.allocs.
 constexpr int64_t kTaskCountsKeptNs = 24 * 60 * kMinute;
 constexpr size_t kTaskCountsMax = 4096;
 
-// Returns the time of the last event for each of kTaskCountNames, or 0 if there was none.
-std::array<int64_t, kTaskCountNames.size()> last_times(const model::TaskState& task) {
+// Returns the time of the last event for each of kTaskCountNames but the last, or 0 if there was none.
+std::array<int64_t, kTaskCountNames.size() - 1> last_times(const model::TaskState& task) {
     const int64_t ended = task.state() == model::kTaskStateDead ? task.finished_at() : 0;
-    int64_t oom = 0;
+    return {task.started_at(), task.last_restart(), task.failed() ? 0 : ended, task.failed() ? ended : 0};
+}
+
+// Returns the OOM kills after `seen`, and advances it.
+int64_t take_oom_kills(const model::TaskState& task, int64_t& seen) {
+    int64_t count = 0;
     for (const auto& event : task.events()) {
-        const auto killed = event.details().find("oom_killed");
-        if (killed != event.details().end() && killed->second == "true") oom = event.time();
+        const auto kills = event.details().find(events::kOomKillsDetail);
+        if (kills == event.details().end() || event.time() <= seen) continue;
+        count += parse_int(kills->second).value_or(0);
+        seen = event.time();
     }
-    return {task.started_at(), task.last_restart(), task.failed() ? 0 : ended, task.failed() ? ended : 0,
-            oom};
+    return count;
 }
 
 }  // namespace
@@ -43,6 +51,8 @@ void TaskCounts::observe(const model::Allocation& alloc, const model::Allocation
         for (size_t kind = 0; kind < times.size(); ++kind)
             if (std::exchange(seen[kind], times[kind]) != times[kind] && times[kind] >= began_)
                 ++row.counts[kind];
+        seen.back() = std::max(seen.back(), began_);
+        row.counts.back() += take_oom_kills(task, seen.back());
     }
 }
 

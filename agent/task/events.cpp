@@ -274,22 +274,26 @@ model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns) {
     return with_message(now_ns, "Stop Cut Short", reason + "; skipping shutdown delays and poststop tasks");
 }
 
+model::TaskEvent out_of_memory(int64_t now_ns, uint64_t kills, bool node_out_of_memory) {
+    auto event = with_message(
+        now_ns, "Out of Memory",
+        fmt::format("The kernel killed {} of the task's processes {}", kills,
+                    node_out_of_memory
+                        ? "because the node ran out of memory; tasks that exceed resources.memory go first"
+                        : "for lack of memory; raise resources.memory if it needs more"));
+    (*event.mutable_details())[kOomKillsDetail] = std::to_string(kills);
+    return event;
+}
+
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Disk Resources Exceeded", message);
 }
 
 void redact(model::TaskEvent& event, const std::function<std::string(std::string_view)>& filter) {
-    static constexpr std::string_view kFixed[] = {"type",
-                                                  "display_message",
-                                                  "exit_code",
-                                                  "signal",
-                                                  "oom_killed",
-                                                  "start_delay",
-                                                  "fails_task",
-                                                  "kill_timeout",
-                                                  "task_signal",
-                                                  "failed_sibling",
-                                                  model::kInterruptedDetail};
+    static constexpr std::string_view kFixed[] = {
+        "type",         "display_message", "exit_code",      "signal",
+        "oom_killed",   kOomKillsDetail,   "start_delay",    "fails_task",
+        "kill_timeout", "task_signal",     "failed_sibling", model::kInterruptedDetail};
     const auto fixed = [](std::string_view name) { return std::ranges::count(kFixed, name) > 0; };
     bool found = false;
     const auto filtered = [&](const std::string& text) {

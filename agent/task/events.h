@@ -30,6 +30,8 @@ model::TaskEvent driver_failure(int64_t now_ns, std::string_view error);
 model::TaskEvent driver_message(int64_t now_ns, std::string_view message);
 model::TaskEvent started(int64_t now_ns);
 model::TaskEvent terminated(int64_t now_ns, const client::ExitResult& exit);
+inline constexpr const char* kOomKillsDetail = "oom_kills";
+model::TaskEvent out_of_memory(int64_t now_ns, uint64_t kills, bool node_out_of_memory);
 model::TaskEvent restarting(int64_t now_ns, int64_t delay_ns, std::string_view reason);
 model::TaskEvent not_restarting(int64_t now_ns, std::string_view reason);
 model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason);

@@ -98,6 +98,7 @@ void TaskMachine::on(const task_event::SetupDone& done) {
         enter(client::WAITING);
         return persist();
     }
+    record_.clear_oom_kills();
     record_.set_task_id(
         fmt::format("{}/{}/{:08x}", spec_.alloc_id, spec_.name, static_cast<uint32_t>(tick_.random)));
     if (!done.devices.env().empty() || done.devices.mounts_size() > 0 || done.devices.nodes_size() > 0)
@@ -440,6 +441,15 @@ void TaskMachine::on(const task_event::Note& note) {
     show(note.event);
     persist();
     actions_.emplace_back(task_action::Report{});
+}
+
+void TaskMachine::on(const task_event::OomKills& kills) {
+    // The restart policy's decision must directly follow the exit in the events.
+    if (record_.phase() != client::RUNNING && record_.phase() != client::STOPPING) return;
+    if (kills.task_id != record_.task_id() || kills.count <= record_.oom_kills()) return;
+    const uint64_t added = kills.count - record_.oom_kills();
+    record_.set_oom_kills(kills.count);
+    on(task_event::Note{events::out_of_memory(tick_.now_ns, added, kills.node_out_of_memory)});
 }
 
 void TaskMachine::on(const task_event::Remember& remember) {

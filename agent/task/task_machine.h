@@ -145,6 +145,11 @@ struct ServerContact {};  // first answer of a server since the agent started
 struct Note {
     model::TaskEvent event;
 };  // only shown
+struct OomKills {  // all that the driver has counted for the instance so far
+    std::string task_id;
+    uint64_t count = 0;
+    bool node_out_of_memory = false;
+};
 struct Reachability {  // as the driver reports it for a task that it holds
     std::string task_id;
     std::string error;  // empty if the task is reachable
@@ -158,15 +163,17 @@ struct Abort {
 };  // the allocation could not be set up: dead and failed, never started
 }  // namespace task_event
 
-using TaskInput = std::variant<
-    task_event::Restarted, task_event::GateOpened, task_event::SetupDone, task_event::SetupFailed,
-    task_event::Started, task_event::StartFailed, task_event::StartUnknown, task_event::Recovered,
-    task_event::RecoverFailed, task_event::RecoverRefused, task_event::DriverLost, task_event::DriverReady,
-    task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
-    task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal, task_event::ServerContact,
-    task_event::Note, task_event::Remember, task_event::Abort, task_event::NodeShutdown,
-    task_event::Interrupt, task_event::Unreachable, task_event::Listed, task_event::DestroyFailed,
-    task_event::AllowAbandon, task_event::Reachability, task_event::ForbidStart, task_event::Preempted>;
+using TaskInput =
+    std::variant<task_event::Restarted, task_event::GateOpened, task_event::SetupDone,
+                 task_event::SetupFailed, task_event::Started, task_event::StartFailed,
+                 task_event::StartUnknown, task_event::Recovered, task_event::RecoverFailed,
+                 task_event::RecoverRefused, task_event::DriverLost, task_event::DriverReady,
+                 task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
+                 task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal,
+                 task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort,
+                 task_event::NodeShutdown, task_event::Interrupt, task_event::Unreachable, task_event::Listed,
+                 task_event::DestroyFailed, task_event::AllowAbandon, task_event::Reachability,
+                 task_event::ForbidStart, task_event::Preempted, task_event::OomKills>;
 
 // ---- actions, to be performed in order
 
@@ -296,6 +303,7 @@ class TaskMachine {
     void on(const task_event::ServerContact&);
     void on(const task_event::Note&);
     void on(const task_event::Reachability&);
+    void on(const task_event::OomKills&);
     void on(const task_event::Remember&);
     void on(const task_event::Abort&);
     void on(const task_event::NodeShutdown&);

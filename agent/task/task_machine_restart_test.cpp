@@ -240,5 +240,20 @@ TEST(TaskMachine, HooksFindAgainWhatTheyRemembered) {
     EXPECT_EQ(life.record().hooks().at("artifacts"), "all");
 }
 
+TEST(TaskOutOfMemory, ReportsEachKillOfEachInstanceOnce) {
+    Life life;
+    const auto reported = [&](const std::string& task_id, uint64_t count) -> std::string {
+        if (life.step(task_event::OomKills{task_id, count}).empty()) return "";
+        return life.stored.state().events().rbegin()->details().at("oom_kills");
+    };
+    life.run();
+    const auto first = life.record().task_id();
+    EXPECT_EQ(reported(first, 1), "1");
+    life.restart();
+    EXPECT_EQ(reported(first, 1), "");
+    EXPECT_EQ(reported(first, 3), "2");
+    EXPECT_EQ(reported("an earlier instance", 4), "");
+}
+
 }  // namespace
 }  // namespace drover::agent

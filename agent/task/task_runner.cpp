@@ -355,6 +355,7 @@ void TaskRunner::perform(const task_action::WaitTask& action) {
                 self.connect_tries_ = 1;  // the call ends before the host has noticed
                 return self.input(task_event::DriverLost{});
             }
+            if (result) self.note_oom_kills(task_id, *result);
             task_event::Exited exited;
             if (result)
                 exited.exit = to_record(*result);

@@ -90,9 +90,9 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     // The newest sample of the driver; the first call opens the stream, which closes some time after the last
     // one.
     void stats(std::function<void(Result<sdk::TaskStats>)> done);
-    // Reports what the driver stores for the task outside the allocation's directory, or 0. `done` runs on
-    // any thread.
-    void disk_usage(std::function<void(uint64_t bytes)> done) const;
+    // Reports what the driver stores for the task outside the allocation's directory.
+    void disk_usage(std::function<void(sdk::TaskStorage)> done);
+    void check_oom_kills();  // asks the driver, and adds an event for new ones
 
     // Of a dead task: until it has answered without an error, something of its hooks may be left.
     void stop_hooks(LifecycleHook::Done done);
@@ -190,6 +190,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void send_warning(const std::string& signal, bool to_all, std::function<void(const Status&)> done);
     void release_all();
     void log_events();
+    void note_oom_kills(const std::string& task_id, const sdk::ExitResult& exit);
     void open_stats();
     void update_cores();
     void confine();
@@ -249,7 +250,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     boost::asio::steady_timer stats_timer_{strand_};
     bool stats_silent_ = false;  // the open stream has given nothing in all the time it had
     int64_t stats_wanted_at_ = 0;  // mono
-    const std::shared_ptr<std::atomic<uint64_t>> disk_bytes_ = std::make_shared<std::atomic<uint64_t>>(0);
+    sdk::TaskStorage stored_;
 };
 
 }  // namespace drover::agent

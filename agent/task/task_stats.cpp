@@ -29,15 +29,32 @@ void TaskRunner::stats(std::function<void(Result<sdk::TaskStats>)> done) {
     if (!stats_) open_stats();
 }
 
-void TaskRunner::disk_usage(std::function<void(uint64_t)> done) const {
-    if (!machine_->holds_instance()) *disk_bytes_ = 0;
+void TaskRunner::disk_usage(std::function<void(sdk::TaskStorage)> done) {
+    if (!machine_->holds_instance()) stored_ = {};
     const auto found = driver();
-    if (!found || !machine_->attached()) return done(*disk_bytes_);
-    const auto answered = [known = disk_bytes_, done = std::move(done)](const Result<uint64_t>& bytes) {
-        if (bytes) *known = *bytes;  // a timeout must not make the task look small
-        done(*known);
-    };
-    (*found)->task_disk_usage(machine_->record().task_id(), answered);
+    if (!found || !machine_->attached()) return done(stored_);
+    auto answered =
+        on_strand([done = std::move(done)](TaskRunner& self, const Result<sdk::TaskStorage>& stored) {
+            if (stored) self.stored_ = *stored;  // a timeout must not make the task look small
+            done(self.stored_);
+        });
+    (*found)->task_disk_usage(machine_->record().task_id(), std::move(answered));
+}
+
+void TaskRunner::check_oom_kills() {
+    const auto found = driver();
+    if (!found || !machine_->attached() || !machine_->holds_instance()) return;
+    const auto task_id = machine_->record().task_id();
+    auto answered = on_strand([task_id](TaskRunner& self, const Result<sdk::TaskStatus>& status) {
+        if (status) self.note_oom_kills(task_id, status->exit);
+    });
+    (*found)->inspect_task(task_id, std::move(answered));
+}
+
+void TaskRunner::note_oom_kills(const std::string& task_id, const sdk::ExitResult& exit) {
+    // Nomad's drivers only set the flag.
+    if (const auto count = std::max<uint64_t>(exit.oom_kills, exit.oom_killed ? 1 : 0); count > 0)
+        input(task_event::OomKills{task_id, count, exit.node_out_of_memory});
 }
 
 void TaskRunner::open_stats() {

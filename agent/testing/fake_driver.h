@@ -259,7 +259,9 @@ class FakeDriver : public Driver {
         changed.notify_all();
         later([done] { done({}); });
     }
-    void task_disk_usage(const std::string& /*task_id*/, Done<uint64_t> done) override { done(uint64_t{0}); }
+    void task_disk_usage(const std::string& /*task_id*/, Done<sdk::TaskStorage> done) override {
+        done(sdk::TaskStorage());
+    }
     void prefetch_task(sdk::TaskConfig /*config*/, Done<void> done) override {
         done(make_error(Code::Unimplemented, "driver does not prefetch"));
     }

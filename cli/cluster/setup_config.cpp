@@ -92,7 +92,16 @@ Result<std::string> render_addresses(const AgentConfig& existing, const MachineS
                               address(configured.serf()));
 }
 
-std::string render_roles(const MachineSettings& machine, const cluster::EnrollResponse& cluster) {
+std::string render_reserved(const agentconfig::Client& existing) {
+    if (existing.reserved().has_memory() || existing.memory_total_mb() != 0) return "";
+    const int64_t memory_mb = (::sysconf(_SC_PHYS_PAGES) * ::sysconf(_SC_PAGESIZE)) >> 20;
+    return fmt::format(
+        "\n  reserved {{\n    memory = {} # MB, for the operating system and the agent\n  }}\n",
+        std::min<int64_t>(memory_mb / 20, 2048));
+}
+
+std::string render_roles(const AgentConfig& existing, const MachineSettings& machine,
+                         const cluster::EnrollResponse& cluster) {
     std::vector<std::string> peers;
     for (const auto& server : cluster.servers())
         if (const auto& address = machine.server ? server.serf() : server.rpc(); !address.empty())
@@ -112,6 +121,7 @@ std::string render_roles(const MachineSettings& machine, const cluster::EnrollRe
     text += fmt::format("}}\n\nclient {{\n  enabled   = {}\n  node_pool = {}\n", machine.client,
                         hcl::quote(cluster.node_pool()));
     if (!machine.server) text += fmt::format("  servers   = [{}]\n", join(peers, ", "));
+    if (machine.client) text += render_reserved(existing.client());
     return text + "}\n";
 }
 
@@ -174,7 +184,7 @@ Result<std::string> render_cluster_config(const AgentConfig& existing, const Mac
         "region    = {}\n"
         "data_dir  = {}\n",
         hcl::quote(cluster.region()), hcl::quote(existing.data_dir()));
-    text += addresses + render_roles(machine, cluster);
+    text += addresses + render_roles(existing, machine, cluster);
     if (machine.server && existing.autopilot().min_quorum() == 0)
         text += "\nautopilot {\n  min_quorum = 3 # one of three servers keeps its vote while it is down\n}\n";
     text += fmt::format(R"(

@@ -294,9 +294,10 @@ RootFiles ContainerDriver::root_files(const std::string& dir) const {
     return files == dir ? root_files() : RootFiles(files.substr(0, files.rfind('/')) + "/kept");
 }
 
-Result<uint64_t> ContainerDriver::task_disk_usage(const std::string& task_id) {
-    DROVER_TRY(const uint64_t deleted, ProcessDriver::task_disk_usage(task_id));
-    return deleted + tree_disk_bytes(bundle_dir(task_id));
+Result<sdk::TaskStorage> ContainerDriver::task_storage(const std::string& task_id) {
+    DROVER_TRY(const auto deleted, ProcessDriver::task_storage(task_id));
+    const auto stored = tree_usage(bundle_dir(task_id));
+    return sdk::TaskStorage{deleted.bytes + stored.bytes, deleted.inodes + stored.inodes};
 }
 
 Result<std::vector<std::string>> ContainerDriver::hidden_paths(const sdk::TaskConfig& task) const {

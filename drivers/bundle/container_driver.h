@@ -32,7 +32,7 @@ class ContainerDriver : public ProcessDriver {
     // it does.
     sdk::Fingerprint fingerprint() final;
     Result<sdk::StartedTask> start_task(const sdk::TaskConfig& task) final;
-    Result<uint64_t> task_disk_usage(const std::string& task_id) final;
+    Result<sdk::TaskStorage> task_storage(const std::string& task_id) final;
     Status check_start(const sdk::TaskConfig& task);  // see check_command.h
 
  protected:

@@ -306,7 +306,8 @@ Result<ContainerSpec> container_spec(const sdk::TaskConfig& task, const DockerTa
     ContainerSpec spec;
     spec.env = environment(task, config, plugin);
     spec.shm_bytes = std::max<int64_t>(config.shm_size, 0);
-    spec.oom_score_adj = config.oom_score_adj.value_or(plugin.oom_score_adj);
+    spec.oom_score_adj = config.oom_score_adj.value_or(
+        plugin.oom_score_adj != 0 ? plugin.oom_score_adj : task.resources.linux_resources.oom_score_adj);
     spec.groups = config.group_add;
     DROVER_CHECK(add_command(config, spec));
     DROVER_CHECK(add_memory(task, config, spec));

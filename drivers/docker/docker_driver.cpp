@@ -364,17 +364,25 @@ Result<std::vector<std::string>> DockerDriver::stored_task_ids() {
 
 Result<sdk::TaskStatus> DockerDriver::inspect_task(const std::string& task_id) {
     DROVER_TRY(TaskPtr task, find(task_id));
-    return task->status();
+    auto status = task->status();
+    if (status.state != sdk::TaskState::Running) return status;
+    if (const auto group = cgroup::Cgroup::open(cgroup_of(task->container()).value_or(""))) {
+        status.exit.oom_kills = group->oom_kills();
+        status.exit.node_out_of_memory = status.exit.oom_kills > 0 && !group->reached_memory_limit();
+    }
+    return status;
 }
 
-Result<uint64_t> DockerDriver::task_disk_usage(const std::string& task_id) {
+Result<sdk::TaskStorage> DockerDriver::task_storage(const std::string& task_id) {
     DROVER_TRY(TaskPtr task, find(task_id));
     DROVER_TRY(const ContainerInfo info, container_of(task));
     DROVER_TRY(Core * core, this->core());
-    DROVER_TRY(const uint64_t stored, core->engine->disk_usage(info.id));
+    DROVER_TRY(const auto stored, core->engine->disk_usage(info.id));
     const auto group = cgroup::Cgroup::open(cgroup_of(info).value_or(""));
-    return stored +
-           (group && info.running ? deleted_file_bytes(group->procs().value_or(std::vector<pid_t>())) : 0);
+    const auto deleted = group && info.running
+                             ? deleted_file_usage(group->procs().value_or(std::vector<pid_t>()))
+                             : FileUsage();
+    return sdk::TaskStorage{deleted.bytes + stored.bytes, deleted.inodes + stored.inodes};
 }
 
 // From the container's cgroup, not from the daemon: cheaper by far, and it has what the daemon leaves out.

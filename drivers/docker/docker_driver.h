@@ -48,7 +48,7 @@ class DockerDriver final : public sdk::Driver {
     Status destroy_task(const std::string& task_id, sdk::Force force) override;
     Result<sdk::TaskStatus> inspect_task(const std::string& task_id) override;
     Result<std::vector<std::string>> stored_task_ids() override;
-    Result<uint64_t> task_disk_usage(const std::string& task_id) override;
+    Result<sdk::TaskStorage> task_storage(const std::string& task_id) override;
     Result<sdk::TaskStats> task_stats(const std::string& task_id) override;
     Status signal_task(const std::string& task_id, const std::string& signal) override;
     Status prefetch_task(const sdk::TaskConfig& task) override;

@@ -282,19 +282,22 @@ Status Engine::start(const std::string& id) {
     return {};
 }
 
-Result<uint64_t> Engine::disk_usage(const std::string& id) {
+Result<FileUsage> Engine::disk_usage(const std::string& id) {
     constexpr size_t kAnonymousNameSize = 64;
     DROVER_TRY(const auto body,
                call({.url = "/containers/" + http::escape_segment(id) + "/json?size=1"}, kSlowCallNs));
     DROVER_TRY(const json answer, parse(body));
-    auto bytes = static_cast<uint64_t>(std::max<int64_t>(int_at(answer, "SizeRw"), 0));
+    FileUsage used{.bytes = static_cast<uint64_t>(std::max<int64_t>(int_at(answer, "SizeRw"), 0))};
+    if (const json* driver = member_at(answer, "GraphDriver"))
+        if (const json* layer = member_at(*driver, "Data"))
+            used.inodes = tree_usage(text_at(*layer, "UpperDir")).inodes;
     if (const auto log = text_at(answer, "LogPath"); log.starts_with('/'))
-        bytes += tree_disk_bytes(log.substr(0, log.rfind('/')));
+        used = used + tree_usage(log.substr(0, log.rfind('/')));
     if (const json* mounts = member_at(answer, "Mounts"))
         for (const json& mount : *mounts)
             if (text_at(mount, "Name").size() == kAnonymousNameSize)
-                bytes += tree_disk_bytes(text_at(mount, "Source"));
-    return bytes;
+                used = used + tree_usage(text_at(mount, "Source"));
+    return used;
 }
 
 Result<ContainerInfo> Engine::inspect(const std::string& id_or_name) {

@@ -15,6 +15,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
+#include "base/disk_usage.h"
 #include "base/result.h"
 #include "http/client.h"
 
@@ -113,7 +114,7 @@ class Engine {
     Status start(const std::string& id);
     Result<ContainerInfo> inspect(const std::string& id_or_name);
     // Measures the writable layer, the anonymous volumes and the log. The daemon must be on this machine.
-    Result<uint64_t> disk_usage(const std::string& id);
+    Result<FileUsage> disk_usage(const std::string& id);
     Status kill(const std::string& id, const std::string& signal);  // FailedPrecondition when it does not run
     Status remove(const std::string& id);  // with force and its anonymous volumes; gone is Ok
     // Those that have all the labels: "key" or "key=value".

@@ -104,10 +104,11 @@ std::string OciDriver::runtime_version(const std::string& path) {
     return runtime_version_ = runc_version(answer->output);
 }
 
-Result<uint64_t> OciDriver::task_disk_usage(const std::string& task_id) {
-    DROVER_TRY(const uint64_t deleted, ProcessDriver::task_disk_usage(task_id));
+Result<sdk::TaskStorage> OciDriver::task_storage(const std::string& task_id) {
+    DROVER_TRY(const auto deleted, ProcessDriver::task_storage(task_id));
     const std::string dir = bundle_dir(task_id), layer_dir = writable_dir(dir);
-    return deleted + tree_disk_bytes(dir) + (layer_dir == dir ? 0 : tree_disk_bytes(layer_dir));
+    const auto stored = tree_usage(dir) + (layer_dir == dir ? FileUsage() : tree_usage(layer_dir));
+    return sdk::TaskStorage{deleted.bytes + stored.bytes, deleted.inodes + stored.inodes};
 }
 
 Status OciDriver::recover_task(const sdk::TaskHandle& handle) {

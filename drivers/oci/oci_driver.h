@@ -34,7 +34,7 @@ class OciDriver : public ProcessDriver {
     Status recover_task(const sdk::TaskHandle& handle) override;
     Status stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) override;
     Result<sdk::TaskStatus> inspect_task(const std::string& task_id) override;
-    Result<uint64_t> task_disk_usage(const std::string& task_id) override;
+    Result<sdk::TaskStorage> task_storage(const std::string& task_id) override;
     Status confine_task(const std::string& task_id, const std::string& shared_cpus) override;
     // These also serve the commands in base/image_commands.h.
     Result<sdk::ExecOutput> exec_task(const std::string& task_id, const std::vector<std::string>& command,

@@ -160,7 +160,8 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     const cgroup::Limits limits = container_limits(request);
     sdk::ProcessSpec spec = launch_spec(runtime, dir, task, group, limits);
     DROVER_TRY(const int64_t score, allowed_oom_score(request, plugin));
-    if (score != 0) spec.oom_score_adj = static_cast<int>(score);
+    if (score != 0 || task.resources.linux_resources.oom_score_adj != 0)
+        spec.oom_score_adj = static_cast<int>(score);
     if (task.isolation == Isolation::Restricted) DROVER_CHECK(launch_in_user_namespace(task, dir, spec));
 
     // If the plugin dies during a start, the agent repeats it. The container may be running by now.

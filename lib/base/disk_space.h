@@ -16,16 +16,36 @@ inline bool is_disk_full(const std::string& path) {
     return fs.f_bavail * fs.f_frsize < kAvailableBytesMin || (fs.f_files > 0 && fs.f_ffree == 0);
 }
 
-// Returns true if less than 5% of the path's file system is available, up to 2 GiB or 100,000 inodes.
-// `margin` scales these thresholds. Blocking.
-inline bool is_disk_nearly_full(const std::string& path, double margin = 1) {
+// The bytes or the inodes of a file system.
+struct DiskSupply {
+    uint64_t total = 0, available = 0;
+    uint64_t threshold = 0;  // with less available, the file system is nearly full
+
+    // Returns how much must be freed to reach `margin` times the threshold.
+    uint64_t missing(double margin) const {
+        return std::max(static_cast<uint64_t>(margin * static_cast<double>(threshold)), available) -
+               available;
+    }
+};
+
+struct DiskSpace {
+    DiskSupply bytes, inodes;
+};
+
+// The thresholds are 5%, up to 2 GiB and 100,000 inodes. All is 0 if the path is missing. Blocking.
+inline DiskSpace read_disk_space(const std::string& path) {
     struct statvfs fs {};
-    if (::statvfs(path.c_str(), &fs) != 0) return false;
-    const auto is_low = [margin](uint64_t available, uint64_t total, uint64_t enough) {
-        return static_cast<double>(available) < margin * static_cast<double>(std::min(total / 20, enough));
+    if (::statvfs(path.c_str(), &fs) != 0) return {};
+    const auto supply = [](uint64_t total, uint64_t available, uint64_t enough) {
+        return DiskSupply{total, available, std::min(total / 20, enough)};
     };
-    return is_low(fs.f_bavail * fs.f_frsize, fs.f_blocks * fs.f_frsize, uint64_t{2} << 30) ||
-           is_low(fs.f_ffree, fs.f_files, 100'000);
+    return {supply(fs.f_blocks * fs.f_frsize, fs.f_bavail * fs.f_frsize, uint64_t{2} << 30),
+            supply(fs.f_files, fs.f_ffree, 100'000)};
+}
+
+inline bool is_disk_nearly_full(const std::string& path) {
+    const auto space = read_disk_space(path);
+    return space.bytes.missing(1) > 0 || space.inodes.missing(1) > 0;
 }
 
 }  // namespace drover

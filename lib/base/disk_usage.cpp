@@ -22,10 +22,10 @@ constexpr int kWalkFlags = O_PATH | O_DIRECTORY | O_CLOEXEC;
 // Keeps only one directory open, so that no depth of nesting can hide files or use up descriptors.
 class SizeWalk {
  public:
-    uint64_t run(UniqueFd top) {
+    FileUsage run(UniqueFd top, const std::atomic<bool>& cancelled) {
         top_ = std::move(top);
         enter(top_.get(), ".");
-        while (!levels_.empty()) {
+        while (!levels_.empty() && !cancelled) {
             auto& names = levels_.back().names;
             if (names.empty()) {
                 leave();
@@ -35,7 +35,7 @@ class SizeWalk {
             names.pop_back();
             visit(name);
         }
-        return bytes_;
+        return used_;
     }
 
  private:
@@ -84,14 +84,14 @@ class SizeWalk {
             return;
         const bool is_directory = S_ISDIR(info.stx_mode);
         if (!is_directory && info.stx_nlink > 1 && !linked_.insert(info.stx_ino).second) return;
-        bytes_ += std::max<uint64_t>(info.stx_blocks * 512, kEntryBytesMin);
+        used_ = used_ + FileUsage{std::max<uint64_t>(info.stx_blocks * 512, kEntryBytesMin), 1};
         if (is_directory) enter(current_.get(), name);
     }
 
     UniqueFd top_, current_;
     std::vector<Level> levels_;
     std::set<uint64_t> linked_;  // inodes with several names
-    uint64_t bytes_ = 0;
+    FileUsage used_;
 };
 
 bool is_in_memory(const std::string& path) {
@@ -101,11 +101,11 @@ bool is_in_memory(const std::string& path) {
 
 }  // namespace
 
-uint64_t tree_disk_bytes(const std::string& path) {
-    return SizeWalk().run(UniqueFd(::open(path.c_str(), kWalkFlags)));
+FileUsage tree_usage(const std::string& path, const std::atomic<bool>& cancelled) {
+    return SizeWalk().run(UniqueFd(::open(path.c_str(), kWalkFlags)), cancelled);
 }
 
-uint64_t deleted_file_bytes(std::span<const pid_t> processes) {
+FileUsage deleted_file_usage(std::span<const pid_t> processes) {
     std::set<std::pair<uint64_t, uint64_t>> seen;
     uint64_t bytes = 0;
     for (const pid_t pid : processes) {
@@ -122,7 +122,7 @@ uint64_t deleted_file_bytes(std::span<const pid_t> processes) {
             if (seen.emplace(device, info.stx_ino).second) bytes += info.stx_blocks * 512;
         }
     }
-    return bytes;
+    return {bytes, seen.size()};
 }
 
 }  // namespace drover

@@ -24,6 +24,8 @@ TEST(DiskUsage, CountsEachFileOnceAtAnyDepthAndFollowsNoLink) {
                 dir->hard_link("data", *dir, "again"));
     EXPECT_GE(tree_disk_bytes(path), kMegabyte + kDepth * 4096);
     EXPECT_LT(tree_disk_bytes(path), 2 * kMegabyte);
+    EXPECT_GT(tree_usage(path).inodes, uint64_t{kDepth});
+    EXPECT_EQ(tree_usage(path, true).inodes, 0U);
     EXPECT_TRUE(Directory::open(::testing::TempDir())->remove_all(path.substr(::testing::TempDir().size())));
     EXPECT_EQ(tree_disk_bytes(path), 0U);
 }

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/stat.h>
+#include <sys/sysinfo.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -69,6 +70,21 @@ uint64_t sum_oom_v1(const std::string& dir, int depth) {
     if (depth < kDepthMax)
         for (const std::string& child : subgroups(dir)) kills += sum_oom_v1(child, depth + 1);
     return kills;
+}
+
+std::optional<uint64_t> read_byte_count(const std::string& file) {
+    return parse_uint(trim(read_file(file, 64).value_or("")));
+}
+
+// v1 does not count how often a limit caused a kill.
+bool peaked_at_limit_v1(const std::string& dir, int depth) {
+    constexpr uint64_t kChargeBytesMax = 2 << 20;  // the charge that failed is not part of the peak
+    if (read_byte_count(dir + "/memory.max_usage_in_bytes").value_or(0) + kChargeBytesMax >=
+        read_byte_count(dir + "/memory.limit_in_bytes").value_or(0))
+        return true;
+    return depth < kDepthMax && std::ranges::any_of(subgroups(dir), [depth](const std::string& child) {
+               return peaked_at_limit_v1(child, depth + 1);
+           });
 }
 
 // rmdir from the leaves up; the first errno that is neither success nor ENOENT.
@@ -334,6 +350,24 @@ uint64_t Cgroup::oom_kills() const {
     if (layout_->version == Version::V1) return sum_oom_v1(dir("memory"), 0);
     auto events = read_file(dir("") + "/memory.events", 4096);
     return events ? keyed(*events, "oom_kill") : 0;
+}
+
+bool Cgroup::reached_memory_limit() const {
+    if (layout_->version == Version::V1) return peaked_at_limit_v1(dir("memory"), 0);
+    const auto events = read_file(dir("memory") + "/memory.events", 4096);
+    return !events || keyed(*events, "oom") > 0;
+}
+
+// The kernel compares usage + score / 1000 * capacity, which this turns into usage - reservation + capacity.
+int Cgroup::oom_score_for(uint64_t reserved_bytes) const {
+    struct sysinfo machine {};
+    ::sysinfo(&machine);
+    uint64_t capacity = (machine.totalram + machine.totalswap) * machine.mem_unit;
+    const char* file = layout_->version == Version::V1 ? "/memory.limit_in_bytes" : "/memory.max";
+    for (std::string at = dir("memory"); at.starts_with('/'); at.resize(at.rfind('/')))
+        capacity = std::min(capacity, read_byte_count(at + file).value_or(capacity));
+    return 1000 - static_cast<int>(
+                      std::clamp<uint64_t>(1000 * reserved_bytes / std::max<uint64_t>(capacity, 1), 1, 999));
 }
 
 Status Cgroup::freeze(bool frozen) {

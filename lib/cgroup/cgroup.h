@@ -111,6 +111,11 @@ class Cgroup {
     Result<std::vector<pid_t>> procs() const;  // of the group and the groups below it
     Result<Stats> stats() const;               // counters of the whole subtree; often: StatsReader
     uint64_t oom_kills() const;                // of the whole subtree
+    // False if no memory limit of the subtree can have caused an OOM kill.
+    bool reached_memory_limit() const;
+    // The oom_score_adj for a task below this group, such that the one furthest above its reservation is
+    // killed first when the machine, this group or an ancestor runs out of memory.
+    int oom_score_for(uint64_t reserved_bytes) const;
 
     // SIGKILL to every process of the subtree, forks in flight included (v1: frozen first, v2: cgroup.kill).
     // Returns when the subtree is empty; DeadlineExceeded names who is left.

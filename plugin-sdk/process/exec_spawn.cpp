@@ -37,11 +37,12 @@ void set_nonblocking(const UniqueFd& fd) {
 }
 
 // What protects the agent and its plugins from the OOM killer is not for what people run.
-Status drop_oom_protection(pid_t pid) {
+Status set_oom_score(pid_t pid, int wanted) {
     const std::string file = fmt::format("/proc/{}/oom_score_adj", pid);
     char score[16] = {};
-    if (sys::read_small_at(AT_FDCWD, file.c_str(), score, sizeof score) > 0 && score[0] == '-')
-        sys::write_small_at(AT_FDCWD, file.c_str(), "0");
+    if (wanted > 0 ||
+        (sys::read_small_at(AT_FDCWD, file.c_str(), score, sizeof score) > 0 && score[0] == '-'))
+        sys::write_small_at(AT_FDCWD, file.c_str(), std::to_string(std::max(wanted, 0)).c_str());
     return {};
 }
 
@@ -129,7 +130,7 @@ Result<ExecChild> spawn_exec(const ExecProgram& program, bool tty, ExecEnds& end
     what.network_namespace = program.network_namespace;
     if (program.user) what.user = LaunchUser{program.user->uid, program.user->gid, program.user->groups};
     what.work_dir = program.work_dir.empty() ? "/" : program.work_dir;
-    what.gate = drop_oom_protection;
+    what.gate = [&program](pid_t pid) { return set_oom_score(pid, program.oom_score_adj); };
     int exec_errno = 0;
     auto child = launch(what, &exec_errno);
     for (UniqueFd* fd : {&ends.child_in, &ends.child_out, &ends.child_err}) fd->reset();

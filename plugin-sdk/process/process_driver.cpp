@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drover/process_driver.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -13,6 +14,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/sys/proc.h"
 #include "base/uuid.h"
 #include "cgroup/delegation.h"
 #include "drover/config.h"
@@ -73,6 +75,23 @@ bool has_group(const std::string& path) {
     const std::string dir =
         group->version() == cgroup::Version::V1 ? group->freezer_dir() : group->unified_dir();
     return dir.empty() ? group->exists() : path_exists(dir);  // trusted path: cgroup
+}
+
+ExitResult with_oom_kills(ExitResult exit, const std::optional<cgroup::Cgroup>& group) {
+    if (!group) return exit;
+    exit.oom_kills = group->oom_kills();
+    exit.node_out_of_memory = exit.oom_kills > 0 && !group->reached_memory_limit();
+    return exit;
+}
+
+// With a lower score, a command that uses up the task's memory would outlive the task.
+ExecProgram with_oom_score_of(const ProcessTask& task, ExecProgram program) {
+    char score[16] = {};
+    if (program.oom_score_adj == 0 &&
+        sys::read_small_at(AT_FDCWD, fmt::format("/proc/{}/oom_score_adj", task.pid()).c_str(), score,
+                           sizeof score) > 0)
+        program.oom_score_adj = static_cast<int>(parse_uint(trim(score)).value_or(0));
+    return program;
 }
 
 Status check_start_wanted() {
@@ -228,6 +247,8 @@ Result<ProcessSpec> ProcessDriver::complete_spec(const TaskConfig& config) {
     if (!spec.user && spec.pid_file.empty() && !config.user.empty()) {
         DROVER_TRY(spec.user, task_user(config.user, capabilities()));
     }
+    if (const auto score = config.resources.linux_resources.oom_score_adj; score > 0 && !spec.oom_score_adj)
+        spec.oom_score_adj = static_cast<int>(score);
     if (spec.words_file.empty()) {
         DROVER_TRY(spec.words_file, memory_file(config, "words"));
     }
@@ -302,7 +323,9 @@ Status ProcessDriver::recover_task(const TaskHandle& handle) {
 Status ProcessDriver::wait_task(const std::string& task_id, ExitCallback done) {
     DROVER_TRY(auto task, find(task_id));
     task->process->on_exit(
-        [done = std::move(done)](const ProcessStatus& status) { done(exit_result(status)); });
+        [done = std::move(done), group = task->process->group()](const ProcessStatus& status) {
+            done(with_oom_kills(exit_result(status), group));
+        });
     return {};
 }
 
@@ -365,7 +388,7 @@ Result<TaskStatus> ProcessDriver::inspect_task(const std::string& task_id) {
                       .state = status.ended() ? TaskState::Exited : TaskState::Running,
                       .started_unix_ns = status.started_ns,
                       .completed_unix_ns = status.finished_ns,
-                      .exit = exit_result(status),
+                      .exit = with_oom_kills(exit_result(status), task->process->group()),
                       .attributes = std::move(attributes),
                       .network = {}};
 }
@@ -379,7 +402,14 @@ Result<TaskStats> ProcessDriver::task_stats(const std::string& task_id) {
 
 Result<uint64_t> ProcessDriver::task_disk_usage(const std::string& task_id) {
     DROVER_TRY(auto task, find(task_id));
-    return deleted_file_bytes(task->process->procs().value_or(std::vector<pid_t>()));
+    return deleted_file_usage(task->process->procs().value_or(std::vector<pid_t>())).bytes;
+}
+
+Result<TaskStorage> ProcessDriver::task_storage(const std::string& task_id) {
+    DROVER_TRY(auto task, find(task_id));
+    DROVER_TRY(const uint64_t bytes, task_disk_usage(task_id));  // a subclass may add to it
+    return TaskStorage{bytes,
+                       deleted_file_usage(task->process->procs().value_or(std::vector<pid_t>())).inodes};
 }
 
 Status ProcessDriver::signal_task(const std::string& task_id, const std::string& signal) {
@@ -411,7 +441,7 @@ Result<ExecOutput> ProcessDriver::exec_task(const std::string& task_id, const st
     DROVER_TRY(auto task, find(task_id));
     auto program = exec_program(*task->process, {.command = command, .tty = false});
     if (!program) return command_error(std::move(program).error());
-    return run_exec_captured(*program, timeout_ns);
+    return run_exec_captured(with_oom_score_of(*task->process, std::move(*program)), timeout_ns);
 }
 
 Result<ExitResult> ProcessDriver::exec_task_streaming(const std::string& task_id,
@@ -419,7 +449,7 @@ Result<ExitResult> ProcessDriver::exec_task_streaming(const std::string& task_id
     DROVER_TRY(auto task, find(task_id));
     auto program = exec_program(*task->process, request);
     if (!program) return command_error(std::move(program).error());
-    return run_exec(*program, request, stream);
+    return run_exec(with_oom_score_of(*task->process, std::move(*program)), request, stream);
 }
 
 }  // namespace drover::sdk

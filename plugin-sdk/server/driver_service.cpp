@@ -177,8 +177,9 @@ DriverService::Reactor* DriverService::TaskDiskUsage(Context* context,
                                                      const driverpb::TaskDiskUsageRequest* request,
                                                      driverpb::TaskDiskUsageResponse* response) {
     return run(context, response, "TaskDiskUsage", request->task_id(), [this, request, response]() -> Status {
-        DROVER_TRY(const uint64_t bytes, driver_.task_disk_usage(request->task_id()));
-        response->set_bytes(bytes);
+        DROVER_TRY(const auto used, driver_.task_storage(request->task_id()));
+        response->set_bytes(used.bytes);
+        response->set_inodes(used.inodes);
         return {};
     });
 }

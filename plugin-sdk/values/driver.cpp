@@ -27,6 +27,11 @@ Status Driver::confine_task(const std::string&, const std::string&) {
     return make_error(Code::Unimplemented, "driver does not confine tasks");
 }
 
+Result<TaskStorage> Driver::task_storage(const std::string& task_id) {
+    DROVER_TRY(const uint64_t bytes, task_disk_usage(task_id));
+    return TaskStorage{.bytes = bytes};
+}
+
 Result<uint64_t> Driver::task_disk_usage(const std::string& /*task_id*/) {
     return make_error(Code::Unimplemented, "driver does not measure disk usage");
 }

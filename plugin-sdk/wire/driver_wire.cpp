@@ -405,10 +405,17 @@ void to_proto(const ExitResult& in, driverpb::ExitResult* out) {
     out->set_exit_code(in.exit_code);
     out->set_signal(in.signal);
     out->set_oom_killed(in.oom_killed);
+    out->set_oom_kills(in.oom_kills);
+    out->set_node_out_of_memory(in.node_out_of_memory);
 }
 
 ExitResult from_proto(const driverpb::ExitResult& in) {
-    return {.exit_code = in.exit_code(), .signal = in.signal(), .oom_killed = in.oom_killed(), .error = ""};
+    return {.exit_code = in.exit_code(),
+            .signal = in.signal(),
+            .oom_killed = in.oom_killed(),
+            .error = "",
+            .oom_kills = in.oom_kills(),
+            .node_out_of_memory = in.node_out_of_memory()};
 }
 
 void to_proto(const ExitResult& in, driverpb::WaitTaskResponse* out) {

@@ -122,6 +122,34 @@ TEST_P(LimitsTest, TasksAreNotProtectedAsTheAgentIs) {
     EXPECT_EQ(beside->stdout_bytes, "0\n");
 }
 
+TEST_P(LimitsTest, SharedMemoryLimitKillsWhoIsFurthestAboveTheReservation) {
+    cgroup::Limits shared;
+    shared.memory_limit_bytes = 120 << 20;
+    shared.memory_swap_bytes = 0;
+    const auto parent = cgroup::Cgroup::create(cgroup_, shared);
+    ASSERT_OK(parent);
+    const auto start = [&](const std::string& script, int64_t reserved_mb, int64_t limit_mb) {
+        auto config =
+            limited(script, GetParam().isolated ? Value::Map{} : Value::Map{{"enforce_limits", true}});
+        config.resources.memory_mb = reserved_mb;
+        config.resources.memory_max_mb = limit_mb;
+        config.resources.linux_resources.oom_score_adj =
+            parent->oom_score_for(static_cast<uint64_t>(reserved_mb) << 20);
+        EXPECT_TRUE(plugin_->start_task(config));
+        return config.id;
+    };
+    const auto within =
+        start("dd if=/dev/zero bs=70M | (head -c 1 >/dev/null; echo up; sleep 3600)", 80, 100);
+    ASSERT_TRUE(says("up"));
+    for (const int64_t limit_mb : {100, 30}) {
+        const auto exit = plugin_->wait_task(start("tail /dev/zero; true", 10, limit_mb), kMinute);
+        ASSERT_OK(exit);
+        EXPECT_GE(exit->oom_kills, 1U);
+        EXPECT_EQ(exit->node_out_of_memory, limit_mb == 100);
+    }
+    EXPECT_EQ(plugin_->inspect_task(within).value().exit.oom_kills, 0U);
+}
+
 TEST_P(LimitsTest, BadCommandsSayWhatIsWrong) {
     const std::string local = alloc_ + "/web/local/";
     auto put = [&](const std::string& name, std::string_view bytes, mode_t mode) {

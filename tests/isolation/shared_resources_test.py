@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """One team cannot keep a node's memory or disk from another, or go on after losing its token."""
 import json
+import os
+import shutil
 import subprocess
 import unittest
+from pathlib import Path
 from typing import Any
 
 from drover import ApiError, job, task, wait_for
@@ -198,6 +201,54 @@ class SharedResources(TeamTest):
         wait_for("free space", lambda: "takes no new work" not in agent.cli("health", ok=False).stdout, every=0.5)
         self.assertEqual([trusted.alloc(large)["ClientStatus"], red.alloc(within)["ClientStatus"]], ["running"] * 2)
         trusted.shell(large, "rm /big")
+
+    def test_short_disk_spares_a_service_that_did_not_cause_it(self) -> None:
+        agent = self.node.agent
+        red, blue = Team(agent, "cause"), Team(agent, "bystander")
+        service = blue.run("service", sleeper(64), EphemeralDisk={"SizeMB": 30})
+        self.wait_status(blue, service, "running")
+        self.assertEqual(blue.shell(service, "fallocate -l 32M /local/data"), "")
+
+        def health() -> str:
+            return str(agent.cli("health", ok=False).stdout)
+        small_logs = {"LogConfig": sleeper(16)["LogConfig"]}
+        touch = self.node.script_task("oci", "mkdir /f; cd /f; seq 200000 | xargs touch 2>/dev/null") | small_logs
+        files = red.run("files", touch, EphemeralDisk={"SizeMB": 200})
+        self.wait_status(red, files, "failed")
+        self.assertRegex(red.events(files), r"Evicted: .* out of inodes, and the allocation has \d+ files")
+        wait_for("free inodes", lambda: "takes no new work" not in health(), every=0.5)
+
+        agent.put("/v1/volume/host/create?namespace=cause",
+                  {"Volume": {"Name": "data", "Namespace": "cause", "PluginID": "mkdir"}})
+        volume = wait_for("the volume", lambda: list((self.node.client.machine.data / "host_volumes").glob("*")))[0]
+        self.addCleanup((volume / "big").unlink)
+        subprocess.run(["fallocate", "-l", str(shutil.disk_usage(volume).free - (4 << 20)), volume / "big"], check=True)
+        wait_for("the warning", lambda: "Largest: volume cause/data" in health(), every=0.5)
+        self.assertEqual(blue.shell(service, "sleep 3; ls /local"), "data\n")
+        os.truncate(volume / "big", 0)
+        wait_for("free space", lambda: "takes no new work" not in health(), every=0.5)
+
+    def test_short_memory_kills_the_borrower_and_reports_its_child(self) -> None:
+        agent = self.node.agent
+        settings = agent.get("/v1/operator/scheduler/configuration")["SchedulerConfig"]
+        agent.put("/v1/operator/scheduler/configuration", settings | {"MemoryOversubscriptionEnabled": True})
+        self.addCleanup(agent.put, "/v1/operator/scheduler/configuration", settings)
+        limit, unlimited = Path("/sys/fs/cgroup/memory", self.node.client.cgroup, "memory.limit_in_bytes"), "-1"
+        if not limit.exists():
+            limit, unlimited = Path("/sys/fs/cgroup", self.node.client.cgroup, "memory.max"), "max"
+        limit.write_text("400M")
+        self.addCleanup(limit.write_text, unlimited)
+
+        def holder(held_mb: int, **resources: int) -> dict[str, Any]:
+            script = f"dd if=/dev/zero bs={held_mb}M | (head -c 1; echo script finished; sleep 3600)"
+            return sleeper(0, command="/bin/sh", args=["-c", script]) | {"Resources": {"CPU": 1000, **resources}}
+        red, blue = Team(agent, "lent"), Team(agent, "lender")
+        within = blue.run("within", holder(250, MemoryMB=300, MemoryMaxMB=400), EphemeralDisk={"SizeMB": 10})
+        blue.wait_output(within)
+        above = red.run("above", holder(180, MemoryMB=16, MemoryMaxMB=300), EphemeralDisk={"SizeMB": 10})
+        wait_for("the event", lambda: "the node ran out of memory" in red.events(above), every=0.2)
+        self.assertNotIn("killed", blue.events(within))
+        self.assertEqual(blue.shell(within, "cat /proc/1/oom_score_adj /proc/self/oom_score_adj"), "250\n250\n")
 
     def test_restricted_disk_is_reserved_or_the_allocation_fails(self) -> None:
         red, green = Team(self.node.agent, "excess"), Team(self.node.agent, "exact", "-isolation", "restricted")

@@ -179,9 +179,13 @@ scrape_configs:
         self.agent.run_job(job("done", [shell("true")], kind="batch", count=3))
         self.agent.run_job(job("fails", [shell("exit 1")], kind="batch", ReschedulePolicy=ONCE["ReschedulePolicy"],
                                RestartPolicy={"Attempts": 2, "Delay": 10**8, "Interval": 10**12, "Mode": "fail"}))
+        greedy = shell("tail /dev/zero; tail /dev/zero; true", Resources={"CPU": 100, "MemoryMB": 32})
+        greedy["Config"]["enforce_limits"] = True
+        self.agent.run_job(job("greedy", [greedy], kind="batch"))
+        self.agent.wait_status("greedy", "complete")
         self.agent.wait_status("done", "complete", 3)
         self.agent.wait_status("fails", "failed")
-        for name, counts in ("done", [3, 0, 3, 0, 0]), ("fails", [3, 2, 0, 1, 0]):
+        for name, counts in ("done", [3, 0, 3, 0, 0]), ("fails", [3, 2, 0, 1, 0]), ("greedy", [1, 0, 1, 0, 2]):
             self.assertEqual([samples(self.agent, "client.allocs." + kind, job=name)[0]
                               for kind in ("running", "restart", "complete", "failed", "oom_killed")], counts)
 

@@ -4,6 +4,8 @@
 #include "agent/task/hooks/hook.h"
 #include "agent/task/task_scope.h"
 #include "base/strings.h"
+#include "cgroup/cgroup.h"
+#include "model/image_tasks.h"
 
 namespace drover::agent {
 namespace {
@@ -21,6 +23,15 @@ sdk::NetworkResource to_sdk(const model::NetworkResource& network) {
         out.dynamic_ports.push_back({port.label(), static_cast<int32_t>(port.value())});
     }
     return out;
+}
+
+// A task that cannot exceed its reservation keeps the kernel's default, and so goes after those that can.
+int64_t default_oom_score(const TaskContext& context, const sdk::Resources& resources) {
+    const bool may_borrow = resources.memory_max_mb < 0 || resources.memory_max_mb > resources.memory_mb ||
+                            model::raised_memory_limit(*context.task, false) > 0;
+    if (!may_borrow) return 0;
+    const auto parent = cgroup::Cgroup::open(context.cgroup_parent);
+    return parent ? parent->oom_score_for(static_cast<uint64_t>(resources.memory_mb) << 20) : 0;
 }
 
 }  // namespace
@@ -47,6 +58,7 @@ Status resources_hook(TaskContext& context) {
     linux_resources.cpu_shares = resources.cpu_mhz;
     linux_resources.memory_limit_bytes =
         std::max(resources.memory_mb, resources.memory_max_mb) * (int64_t{1} << 20);
+    linux_resources.oom_score_adj = default_oom_score(context, resources);
     std::vector<std::string> cores;
     for (const auto core : task.cpu().reserved_cores()) cores.push_back(fmt::format("{}", core));
     linux_resources.cpuset_cpus = join(cores, ",");

@@ -154,6 +154,9 @@ class Driver {
     // example to a writable layer. drover asks about once a minute. May block. The default: Unimplemented,
     // counted as 0.
     virtual Result<uint64_t> task_disk_usage(const std::string& task_id);
+    // Override this instead if the task can also create files there. The default: task_disk_usage(), and no
+    // inodes.
+    virtual Result<TaskStorage> task_storage(const std::string& task_id);
 
     // Returns the ID of every task that this driver holds or has stored, including those that were not
     // recovered. It must omit the tasks of other agents and other drivers: drover reports a listed task that

@@ -40,6 +40,7 @@ struct ExecProgram {
     // Launcher mode: `command` runs the program somewhere else (runc exec) and leaves its pid in this file. That one is
     // ended too when the call is cancelled; the file is removed at the end.
     std::string pid_file;
+    int oom_score_adj = 0;  // only a positive score is applied; ProcessDriver fills in the task's
 };
 
 // Blocks until the program has ended and what it wrote is handed on. A process that it leaves behind with its output

@@ -50,6 +50,7 @@ class ProcessDriver : public Driver {
     // Counts the deleted files that the task keeps open. Override it to add what the driver stores for the
     // task.
     Result<uint64_t> task_disk_usage(const std::string& task_id) override;
+    Result<TaskStorage> task_storage(const std::string& task_id) override;
     Status signal_task(const std::string& task_id, const std::string& signal) override;
     Status confine_task(const std::string& task_id, const std::string& shared_cpus) override;
     Result<ExecOutput> exec_task(const std::string& task_id, const std::vector<std::string>& command,

@@ -136,7 +136,7 @@ struct LinuxResources {
     int64_t cpu_quota_us = 0;
     int64_t cpu_shares = 0;  // the same number as Resources::cpu_mhz
     int64_t memory_limit_bytes = 0;  // the hard limit: the larger of memory_mb and memory_max_mb
-    int64_t oom_score_adj = 0;
+    int64_t oom_score_adj = 0;       // for a task that may exceed its reservation; the job's own score wins
     std::string cpuset_cpus;  // reserved cores: "0,2"
     double compute_fraction = 0;  // cpu_mhz / what the node has to give
     std::string cpuset_cgroup;    // absolute path of the task's group, when the host made one
@@ -259,8 +259,16 @@ struct ExitResult {
     int32_t signal = 0;       // its number; 0: it ended by itself
     bool oom_killed = false;  // the kernel's OOM killer took some of it
     std::string error;  // not empty: how the task ended is not known, and why
+    // How many of its processes the OOM killer has ended. inspect_task() also reports it for a running task.
+    uint64_t oom_kills = 0;
+    bool node_out_of_memory = false;  // these kills were not caused by the task's own limit
     bool successful() const { return exit_code == 0 && signal == 0 && error.empty(); }
     friend bool operator==(const ExitResult&, const ExitResult&) = default;
+};
+
+struct TaskStorage {
+    uint64_t bytes = 0;
+    uint64_t inodes = 0;
 };
 
 struct TaskStatus {

@@ -120,11 +120,18 @@ ProblemVector find_unisolated_teams(const State& state) {
 std::string describe_disk_pressure(const State& state, const model::NodeReport& report,
                                    const std::function<bool(std::string_view)>& may_read) {
     std::vector<std::string> users;
-    for (const auto& user : report.disk_users())
+    for (const auto& user : report.disk_users()) {
+        const auto amount = report.short_of_inodes() ? fmt::format("{} files", user.inodes())
+                                                     : fmt::format("{} MB", user.bytes() >> 20);
         if (const auto record = state.alloc(user.alloc_id()); record && may_read(record->brief.ns))
-            users.push_back(fmt::format("{}/{} ({}) {} MB", record->brief.ns, record->brief.job_id,
-                                        short_id(record->brief.id), user.bytes() >> 20));
-    return "The disk is nearly full, so the node takes no new work." +
+            users.push_back(fmt::format("{}/{} ({}) {}", record->brief.ns, record->brief.job_id,
+                                        short_id(record->brief.id), amount));
+        if (const auto volume = state.volumes.get(user.volume_id()); volume && may_read(volume->namespace_()))
+            users.push_back(fmt::format("volume {}/{} ({}) {}", volume->namespace_(), volume->name(),
+                                        short_id(volume->id()), amount));
+    }
+    return fmt::format("The disk is nearly {}, so the node takes no new work.",
+                       report.short_of_inodes() ? "out of inodes" : "full") +
            (users.empty() ? " Free space or inodes there." : " Largest: " + join(users, ", "));
 }
 
