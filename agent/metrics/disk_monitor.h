@@ -43,7 +43,7 @@ class DiskMonitor {
     const std::function<void()> pressure_changed_;
     VolumeMeter::List volumes_;
     std::optional<VolumeMeter> meter_;  // while a disk is nearly full
-    std::string evicted_;  // until its files are gone
+    std::string evicted_;               // until its files are gone
     int64_t evicted_at_ns_ = 0;
 
     mutable std::mutex mutex_;  // guards the members below

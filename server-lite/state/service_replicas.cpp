@@ -131,10 +131,10 @@ void index_replica_at_risk(State& state, const AllocRecord* before, const AllocR
 std::vector<AllocPtr> replicas_at_risk(const State& state, const std::string& job) {
     std::vector<AllocPtr> found;
     state.at_risk_replicas.scan_prefix(job.empty() ? "" : pair_key(job, ""),
-                                      [&](std::string_view key, std::monostate) {
-                                          if (auto record = state.alloc(key.substr(key.rfind('\0') + 1)))
-                                              found.push_back(std::move(record));
-                                      });
+                                       [&](std::string_view key, std::monostate) {
+                                           if (auto record = state.alloc(key.substr(key.rfind('\0') + 1)))
+                                               found.push_back(std::move(record));
+                                       });
     return found;
 }
 
