@@ -7,9 +7,9 @@ set(units ${packaging}/drover.service ${packaging}/drover-tasks.service)
 # Programs find bundled libraries in PREFIX/lib/drover. DT_RPATH, unlike DT_RUNPATH, also covers indirect dependencies.
 get_property(plugins GLOBAL PROPERTY DROVER_PLUGINS)
 set_target_properties(drover PROPERTIES INSTALL_RPATH $ORIGIN/../lib/drover)
-set_target_properties(drover-confined PROPERTIES INSTALL_RPATH $ORIGIN/../../lib/drover)
+set_target_properties(drover-confined drover-probe PROPERTIES INSTALL_RPATH $ORIGIN/../../lib/drover)
 set_target_properties(${plugins} PROPERTIES INSTALL_RPATH $ORIGIN/..)
-foreach(program drover drover-confined ${plugins})
+foreach(program drover drover-confined drover-probe ${plugins})
   # Otherwise CMake pads the build tree's search path with empty entries, which mean the working directory.
   set_target_properties(${program} PROPERTIES BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH_USE_LINK_PATH ON)
   if(program STREQUAL "drover-device-amd" AND NOT DROVER_SANITIZE)
@@ -58,6 +58,7 @@ add_dependencies(archive drover_product)
 
 # The Debian package. dpkg-shlibdeps finds the libraries that it depends on; the programs that it runs are listed below.
 install(FILES ${units} DESTINATION /lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES ${packaging}/sysctl.conf DESTINATION lib/sysctl.d RENAME 30-drover.conf COMPONENT debian EXCLUDE_FROM_ALL)
 install(DIRECTORY DESTINATION /etc/drover.d COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${packaging}/container.hcl DESTINATION share/drover COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${packaging}/doc/lintian-overrides DESTINATION share/lintian/overrides RENAME drover

@@ -14,6 +14,7 @@ drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
 )
 drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_common
   SRCS
+    bundle/account_files.cpp
     bundle/bundle.cpp
     bundle/bundle_files.cpp
     bundle/capabilities.cpp
@@ -27,6 +28,7 @@ drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUB
     bundle/task_bundle.cpp
     bundle/task_files.cpp
     bundle/user_namespace.cpp
+    bundle/work_dir.cpp
 )
 drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_bundle
   SRCS
@@ -35,8 +37,10 @@ drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk 
     container/container_network.cpp
     container/container_spec.cpp
     container/docker_config.cpp
+    container/image_user.cpp
     container/permissions.cpp
 )
+drover_room(NAME sdk_container ROOM drivers SRCS bundle/sdk_container.cpp DEPS base plugin-sdk SUBS drivers_bundle)
 add_subdirectory(cdi)
 add_subdirectory(images)
 include(${PROJECT_SOURCE_DIR}/plugin-sdk/components.cmake)
@@ -57,6 +61,7 @@ drover_test(NAME drivers LIBS drover_drivers_bundle
     java/java_command.cpp
     java/java_command_test.cpp
     bundle/bundle_test.cpp
+    bundle/id_map_test.cpp
     bundle/task_bundle_test.cpp
     bundle/task_files_test.cpp
     qemu/qemu_command.cpp

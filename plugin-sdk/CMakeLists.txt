@@ -5,6 +5,7 @@ drover_room(NAME sdk_wire ROOM plugin-sdk DEPS base LIBS drover_plugin_proto
     values/call.cpp
     values/config.cpp
     values/types.cpp
+    wire/account_wire.cpp
     wire/device_wire.cpp
     wire/driver_wire.cpp
     wire/hclspec_wire.cpp
@@ -52,6 +53,7 @@ drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
     testing/checks_device.cpp
     testing/checks_driver.cpp
     testing/checks_filesystem.cpp
+    testing/checks_isolation.cpp
     testing/checks_launch.cpp
     testing/checks_network.cpp
     testing/checks_outside.cpp
@@ -70,6 +72,7 @@ drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
     testing/rpc.cpp
     testing/streams.cpp
     testing/suite.cpp
+    testing/task_identity.cpp
     testing/test_host.cpp
     testing/usage.cpp
 )

@@ -140,11 +140,12 @@ json linux_part(const Bundle& bundle) {
     for (const std::string& path : bundle.readonly_paths) out["readonlyPaths"].push_back(path);
     if (!bundle.cgroup.empty()) out["cgroupsPath"] = "/" + bundle.cgroup;
     if (!bundle.seccomp.empty()) out["seccomp"] = try_parse_json(bundle.seccomp);
-    if (bundle.id_map) {
-        const json map = json::array(
-            {{{"containerID", 0}, {"hostID", bundle.id_map->first}, {"size", bundle.id_map->count}}});
-        out["uidMappings"] = map;
-        out["gidMappings"] = map;
+    if (const auto& ids = bundle.id_map) {
+        for (const auto& [key, own] :
+             {std::pair("uidMappings", ids->own_uids), {"gidMappings", ids->own_gids}})
+            for (const auto& range : ids->ranges(own))
+                out[key].push_back(
+                    {{"containerID", range.inside}, {"hostID", range.outside}, {"size", range.count}});
     }
     return out;
 }
@@ -166,6 +167,21 @@ bool shows(const std::map<std::string, std::string>& wanted, const std::string& 
 }
 
 }  // namespace
+
+std::vector<IdMap::Range> IdMap::ranges(const std::set<uint32_t>& own) const {
+    std::vector<Range> out;
+    uint32_t next = 0;
+    const auto shift_until = [&](uint32_t end) {
+        if (next < end) out.push_back({next, first + next, end - next});
+    };
+    for (const uint32_t id : own) {
+        shift_until(std::min(id, count));
+        out.push_back({id, id, 1});
+        next = id + 1;
+    }
+    shift_until(count);
+    return out;
+}
 
 size_t path_depth(const std::string& path) {
     size_t depth = 0;

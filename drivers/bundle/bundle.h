@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -62,6 +63,12 @@ struct Rlimit {
 struct IdMap {
     uint32_t first = 0;
     uint32_t count = 0;
+    std::set<uint32_t> own_uids = {}, own_gids = {};  // exceptions, which map to themselves
+
+    struct Range {
+        uint32_t inside, outside, count;
+    };
+    std::vector<Range> ranges(const std::set<uint32_t>& own) const;  // for one of the two sets
     friend bool operator==(const IdMap&, const IdMap&) = default;
 };
 

@@ -26,6 +26,7 @@
 #include "drivers/bundle/seccomp.h"
 #include "drivers/bundle/task_files.h"
 #include "drivers/bundle/user_namespace.h"
+#include "drivers/bundle/work_dir.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/isolation.h"
 #include "drivers/common/limits.h"
@@ -131,7 +132,8 @@ sdk::Capabilities ContainerDriver::capabilities() const {
             .accepts_mounts = true,
             .disable_log_collection = false,
             .dynamic_workload_users = false,
-            .isolation = Isolation::Restricted};
+            .isolation = Isolation::Restricted,
+            .host_users = true};
 }
 
 sdk::HclSpec ContainerDriver::task_config_schema() const {
@@ -363,6 +365,10 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     const std::vector<ViewEntry> view = view_of(bundle, host);
     DROVER_CHECK(check_work_dir(bundle.work_dir, view));
     DROVER_TRY(bundle.args, command_line(view, bundle));
+    if (needs_user_to_enter(task, bundle)) {
+        DROVER_TRY(const std::string shim, shim_path());
+        DROVER_CHECK(enter_work_dir_as_user(shim, dir, CommandLookup::TaskFirst, bundle));
+    }
     bundle.masked_paths = paths_to_mask(bundle, host, hidden);
 
     if (group_path.empty()) return make_error(Code::FailedPrecondition, "{} requires cgroups", name());

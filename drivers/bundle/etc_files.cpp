@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/files.h"
+#include "drivers/bundle/account_files.h"
 #include "drivers/bundle/bundle_files.h"
 #include "drivers/bundle/task_bundle.h"
 #include "drivers/bundle/task_files.h"
@@ -29,6 +30,10 @@ Status write_readable(const std::string& path, const std::string& text) {
 
 EtcFiles generate_etc_files(const sdk::TaskConfig& task, HostView& root) {
     EtcFiles files;
+    if (task.account && (task.account->mapped || !task.account->name.empty()))
+        if (auto accounts = AccountFiles::read(view_of(root));
+            accounts && !accounts->passwd.empty() && !accounts->group.empty())
+            files = accounts->add_account(task);
     const auto& network = task.network_isolation;
     if (network && network->hosts && !network->hosts->address.empty())
         files["hosts"] = fmt::format("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n{} {}\n",

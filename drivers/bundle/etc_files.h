@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gives a container whose root consists of host directories its own /etc/hosts and /etc/resolv.conf.
+// Gives a container whose root consists of host directories its own hosts, resolv.conf and account files.
 //
 // They cannot be mounted on names in a bind mount of the host's /etc: when the host renames another file over
 // such a name, the kernel detaches the mount.

@@ -11,6 +11,7 @@
 #include "base/subprocess.h"
 #include "base/uuid.h"
 #include "drivers/bundle/bundle_files.h"
+#include "drivers/bundle/work_dir.h"
 #include "drivers/common/command_path.h"
 
 namespace drover::drivers::oci {
@@ -167,6 +168,9 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
     std::string path = kDefaultPath, cwd = "/";
     bool has_term = false;
     if (process.contains("cwd") && process["cwd"].is_string()) cwd = process["cwd"];
+    const auto args = strings_at(process, "args");
+    const bool has_launcher = args.size() > 2 && args[0] == kWorkDirLauncher;
+    if (has_launcher) cwd = args[2];
     for (const auto& entry : process.contains("env") ? process["env"] : nlohmann::json::array()) {
         const std::string text = entry.is_string() ? entry.get<std::string>() : "";
         if (starts_with(text, "PATH=")) path = text.substr(5);
@@ -184,6 +188,7 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
     program.pid_file =
         join_path(is_disk_nearly_full(dir) ? "/run" : dir, "drover-exec-" + short_id(new_uuid()));
     program.args = {"--root", join_path(dir, "state"), "exec", "--pid-file", program.pid_file};
+    if (has_launcher) program.args.push_back("--cwd=" + cwd);
     if (request.tty) program.args.push_back("--tty");
     if (request.tty && !has_term) program.args.push_back("--env=TERM=xterm");
     program.args.push_back(container_id(task.id()));

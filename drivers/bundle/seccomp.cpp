@@ -4,6 +4,8 @@
 #include <sched.h>
 #include <sys/socket.h>
 
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <algorithm>
 #include <cerrno>
 
@@ -103,6 +105,20 @@ std::string default_seccomp_profile(const std::vector<std::string>& capabilities
     return dump_json_or_throw(json{{"defaultAction", "SCMP_ACT_ALLOW"},
                                    {"architectures", architectures()},
                                    {"syscalls", std::move(rules)}});
+}
+
+std::string without_setuid_files(const std::string& profile) {
+    json out = parse_json_or_throw(profile);
+    json& rules = out["syscalls"];
+    for (const auto& [name, mode] :
+         {std::pair("chmod", 1), {"fchmod", 1}, {"fchmodat", 2}, {"creat", 1}, {"mknod", 1}, {"mknodat", 2}})
+        rules.push_back(rule_for_arguments(name, json::array({argument(mode, S_ISUID, S_ISUID)})));
+    // Without one of these flags, the mode is undefined.
+    for (const auto& [name, flags] : {std::pair("open", 1), {"openat", 2}})
+        for (const uint32_t creates : {O_CREAT, O_TMPFILE & ~O_DIRECTORY})
+            rules.push_back(rule_for_arguments(name, json::array({argument(flags, creates, creates),
+                                                                  argument(flags + 1, S_ISUID, S_ISUID)})));
+    return dump_json_or_throw(out);
 }
 
 Result<std::string> load_seccomp_profile(const std::string& path) {

@@ -12,6 +12,10 @@ namespace drover::drivers::oci {
 // OCI's linux.seccomp as JSON text. A task with a capability ("CAP_SYS_ADMIN", ...) keeps the calls it is for.
 std::string default_seccomp_profile(const std::vector<std::string>& capabilities);
 
+// Adds rules to a default profile that keep a task from setting the setuid bit, except through
+// fchmodat2 and openat2.
+std::string without_setuid_files(const std::string& profile);
+
 // A profile of the operator's in OCI's format. Errors name the file.
 Result<std::string> load_seccomp_profile(const std::string& path);
 

@@ -184,8 +184,7 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
     DROVER_TRY(bundle.capabilities, task_capabilities(plugin.allow_caps, config.cap_add, config.cap_drop));
     sdk::ProcessUser user{.uid = kNobody, .gid = kNobody, .groups = {}};
     if (!task.user.empty()) {
-        DROVER_TRY(user, find_user(task.user));
-        DROVER_TRY(user, without_system_ids(task, user));
+        DROVER_TRY(user, task_user(task));
         DROVER_TRY(DeniedIds denied, DeniedIds::parse(plugin.denied_host_uids, plugin.denied_host_gids));
         DROVER_CHECK(denied.check(task.user, user));
     }

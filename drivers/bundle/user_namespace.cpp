@@ -21,9 +21,12 @@ namespace drover::drivers::oci {
 namespace {
 
 Result<UniqueFd> open_mapped_namespace(pid_t pid, const IdMap& ids) {
-    for (const char* file : {"uid_map", "gid_map"})
-        DROVER_CHECK(write_file(fmt::format("/proc/{}/{}", pid, file),
-                                fmt::format("0 {} {}\n", ids.first, ids.count)));
+    for (const auto& [file, own] : {std::pair("uid_map", ids.own_uids), {"gid_map", ids.own_gids}}) {
+        std::string lines;
+        for (const auto& range : ids.ranges(own))
+            lines += fmt::format("{} {} {}\n", range.inside, range.outside, range.count);
+        DROVER_CHECK(write_file(fmt::format("/proc/{}/{}", pid, file), lines));
+    }
     UniqueFd fd(::open(fmt::format("/proc/{}/ns/user", pid).c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd) return Error::from_errno("open a user namespace");
     return fd;
@@ -99,10 +102,16 @@ Result<std::string> IdMapper::map(const std::string& source, bool read_only) {
     struct stat info {};
     if (!tree || ::fstat(tree.get(), &info) != 0) return Error::from_errno("open " + source);
     mount_attr attributes{};
-    attributes.attr_set = MOUNT_ATTR_IDMAP | (read_only ? MOUNT_ATTR_RDONLY : 0);
+    const auto apply = [&](unsigned flags) {
+        return ::mount_setattr(tree.get(), "", AT_EMPTY_PATH | flags, &attributes, sizeof attributes) == 0;
+    };
+    attributes.attr_set = read_only ? MOUNT_ATTR_RDONLY : 0;
     attributes.propagation = MS_PRIVATE;  // or unmounting the copy would unmount the original's submounts
+    if (!apply(AT_RECURSIVE)) return Error::from_errno("copy the mount of " + source);
+    attributes.attr_set = MOUNT_ATTR_IDMAP;
     attributes.userns_fd = static_cast<uint64_t>(namespace_.get());
-    if (::mount_setattr(tree.get(), "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes) != 0) {
+    // If a submount does not support it, only the top mount is mapped.
+    if (!apply(AT_RECURSIVE) && !apply(0)) {
         if (errno != EINVAL) return Error::from_errno("map the IDs of " + source);
         return make_error(Code::Unimplemented, "the file system of {} does not support ID-mapped mounts",
                           source);

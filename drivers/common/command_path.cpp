@@ -58,6 +58,9 @@ Result<Directory::Entry> look_up(const std::optional<ViewPath>& path) {
 std::string target_of_link(const std::optional<ViewPath>& path) {
     if (path && path->suffix.empty() && !path->entry->link_target.empty()) return path->entry->link_target;
     const auto file = look_up(path);
+    // An autofs directory has no size, and is mounted only when a path passes through it.
+    if (file && S_ISDIR(file->mode) && file->size == 0)
+        path_exists(file->path + "/.");  // trusted path: existence check only
     return file && S_ISLNK(file->mode) ? file->link_target().value_or("") : "";
 }
 
@@ -199,13 +202,19 @@ Result<Directory::Entry> find_in_view(const std::string& task_path, const std::v
     return find_resolved(path);
 }
 
+bool is_hidden_from_root(const std::string& task_path, const std::vector<ViewEntry>& view) {
+    const auto file = find_in_view(task_path, view);
+    return !file && file.error().system_errno() == EACCES && ::geteuid() == 0;
+}
+
 Result<std::string> find_command(const std::string& command, const std::string& local_dir,
                                  const std::string& work_dir, const std::string& search_path,
                                  const std::vector<ViewEntry>& view, std::optional<uid_t> user,
                                  const std::string& own_dir) {
     if (command.empty()) return make_error(Code::InvalidArgument, "command: must not be empty");
     if (command[0] == '/') {
-        DROVER_CHECK(check(command, view, own_dir));
+        if (auto found = check(command, view, own_dir); !found && !is_hidden_from_root(command, view))
+            return found.error();
         return command;
     }
     if (climbs_out(command))
@@ -219,6 +228,10 @@ Result<std::string> find_command(const std::string& command, const std::string& 
         std::string path = join_path(tried[i], command);
         Status found = check(path, view, own_dir, i < 2 ? user : std::nullopt);
         if (found) return path;
+        if (found.error().code() == Code::PermissionDenied && is_hidden_from_root(path, view)) {
+            if (command.find('/') != std::string::npos) return path;
+            if (!is_host_view(view)) return command;
+        }
         if (found.error().code() != Code::NotFound && first_real) first_real = std::move(found);
     }
     if (!first_real) return first_real.error();

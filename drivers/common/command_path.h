@@ -31,6 +31,10 @@ Result<std::string> real_path(const std::string& path);
 // The same file as host_path() names, pinned so that no link leads out of the view.
 Result<Directory::Entry> find_in_view(const std::string& task_path, const std::vector<ViewEntry>& view);
 
+// Returns true if a file server denies root the lookup. The task's user may succeed, so find_command()
+// returns such a command unchecked, and a container's bare name unresolved.
+bool is_hidden_from_root(const std::string& task_path, const std::vector<ViewEntry>& view);
+
 // The absolute path, as the task sees it, of an executable file. A command with a slash is taken as it is
 // (relative to work_dir); one without is looked for in local_dir and work_dir, then along `search_path` (as
 // in $PATH). NotFound and PermissionDenied name the path; a path outside of the view is NotFound;

@@ -212,7 +212,7 @@ TEST(Users, ByNameAndNumber) {
     EXPECT_EQ(find_user("nobody:123")->gid, 123u);
     EXPECT_EQ(find_user("no-such-user").error().message(), "user \"no-such-user\" does not exist on this machine");
     EXPECT_FALSE(find_user("4294967295"));  // "as it is", to the kernel
-    EXPECT_FALSE(find_user("nobody:staff"));
+    EXPECT_FALSE(find_user("nobody:no-such-group"));
 }
 
 class CommandPath : public ::testing::Test {

@@ -49,17 +49,6 @@ Status check_isolated_options(const sdk::TaskConfig& task, std::string_view driv
     return check_option(task.isolation, driver, "", config);
 }
 
-Result<sdk::ProcessUser> without_system_ids(const sdk::TaskConfig& task, sdk::ProcessUser user) {
-    if (!is_isolated(task)) return user;
-    if (user.uid < kFirstRegularId || user.gid < kFirstRegularId)
-        return Error(
-            Code::PermissionDenied,
-            isolation_refusal(fmt::format("user = {:?} ({}:{} on this node)", task.user, user.uid, user.gid),
-                              task.isolation, fmt::format("remove it, or use IDs from {}", kFirstRegularId)));
-    std::erase_if(user.groups, [](gid_t group) { return group < kFirstRegularId; });
-    return user;
-}
-
 void report_unpatched_runc(std::string_view driver, std::string_view version,
                            std::map<std::string, sdk::Attribute>& attributes) {
     // An empty value removes the attribute after an upgrade.

@@ -18,9 +18,6 @@ inline bool is_isolated(const sdk::TaskConfig& task) {
 // Applies base/isolation_rules.h to a task's interpolated config.
 Status check_isolated_options(const sdk::TaskConfig& task, std::string_view driver, const sdk::Value& config);
 
-// Refuses the host's system accounts for an isolated task, and drops its user's system groups.
-Result<sdk::ProcessUser> without_system_ids(const sdk::TaskConfig& task, sdk::ProcessUser user);
-
 // Sets `driver.<name>.runtime.unpatched` if this version of runc has known container escapes.
 void report_unpatched_runc(std::string_view driver, std::string_view version,
                            std::map<std::string, sdk::Attribute>& attributes);

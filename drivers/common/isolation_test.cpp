@@ -11,15 +11,6 @@
 namespace drover::drivers {
 namespace {
 
-TEST(IsolatedUser, HasNoSystemIds) {
-    sdk::TaskConfig task;
-    EXPECT_TRUE(without_system_ids(task, {0, 0, {}}));
-    task.isolation = Isolation::Baseline;
-    EXPECT_FALSE(without_system_ids(task, {33, 1000, {}}));
-    EXPECT_FALSE(without_system_ids(task, {65534, 42, {}}));
-    EXPECT_EQ(without_system_ids(task, {1000, 1000, {4, 999, 2000}})->groups, std::vector<gid_t>{2000});
-}
-
 TEST(Runc, IsUnpatchedBeforeEachBranchsFix) {
     const auto reported = [](const char* version) {
         std::map<std::string, sdk::Attribute> attributes;

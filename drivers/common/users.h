@@ -7,10 +7,12 @@
 
 #include "base/result.h"
 #include "drover/process_task.h"
+#include "drover/users.h"
 
 namespace drover::drivers {
 
 using sdk::find_user;
+using sdk::task_user;
 
 // Ids as an operator lists them: "0,100-199,65534".
 class IdRanges {

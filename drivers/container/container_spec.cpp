@@ -309,6 +309,9 @@ Result<ContainerSpec> container_spec(const sdk::TaskConfig& task, const DockerTa
     spec.oom_score_adj = config.oom_score_adj.value_or(
         plugin.oom_score_adj != 0 ? plugin.oom_score_adj : task.resources.linux_resources.oom_score_adj);
     spec.groups = config.group_add;
+    if (task.account)
+        for (const auto& group : task.account->groups)
+            if (group.gid <= INT32_MAX) spec.groups.push_back(std::to_string(group.gid));
     DROVER_CHECK(add_command(config, spec));
     DROVER_CHECK(add_memory(task, config, spec));
     DROVER_CHECK(add_cpu(task, config, facts, spec));

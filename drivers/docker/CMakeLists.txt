@@ -17,6 +17,7 @@ drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sd
     docker_start.cpp
     docker_task.cpp
     docker_upkeep.cpp
+    docker_user.cpp
     docker_watch.cpp
     engine.cpp
     image_store.cpp
@@ -24,6 +25,7 @@ drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sd
     log_parser.cpp
     log_spool.cpp
     pause_image.cpp
+    single_tar.cpp
 )
 add_dependencies(drover_drivers_docker drover-pause)
 drover_plugin(NAME drover-driver-docker ROOM drivers SRCS main.cpp DEPS base cgroup plugin-sdk
@@ -39,4 +41,5 @@ drover_fuzz(NAME docker_log DEPS base
   SRCS
     log_fuzz.cpp
     log_parser.cpp
+    single_tar.cpp
 )

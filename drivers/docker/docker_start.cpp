@@ -19,6 +19,7 @@
 #include "drivers/docker/docker_adopted.h"
 #include "drivers/docker/docker_driver.h"
 #include "drivers/docker/docker_request.h"
+#include "drivers/docker/docker_user.h"
 #include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
 
@@ -230,6 +231,10 @@ Result<sdk::StartedTask> DockerDriver::run_container(Core& core, const sdk::Task
     record.ports = container_ports(task, config);
     DROVER_CHECK(write_file_durable(dir + kRecordFile, task_record_schema().encode(record)));
     DROVER_TRY(std::string id, make_container(core, task, config, record, dir));
+    // Most programs work without an account, which a read-only root cannot get.
+    if (const auto prepared = prepare_container_user(*core.engine, id, task); !prepared)
+        tell(task.id, task.alloc_id, task.name,
+             "Cannot set up the task's user: " + prepared.error().message(), {});
     if (sdk::current_call().stop.stop_requested())
         return Error(Code::Cancelled, "the task was stopped before it started");
     if (Status ran = core.engine->start(id); !ran) {

@@ -97,8 +97,6 @@ void DockerDriver::on_event(Core& core, const std::string& id, const std::string
     const TaskPtr& task = *found;
     if (action == "oom") {
         task->note_oom();
-        tell(task->record.task_id, task->record.alloc_id, task->record.name, "Container ran out of memory",
-             {});
         return;
     }
     // The event may come a moment before the state.

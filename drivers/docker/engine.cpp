@@ -277,6 +277,19 @@ Result<std::string> Engine::create(const std::string& name, const json& body) {
     return text_at(answer, "Id");
 }
 
+Result<std::string> Engine::get_archive(const std::string& id, const std::string& path) {
+    return call({.url = "/containers/" + id + "/archive?path=" + http::escape_segment(path)}, kSlowCallNs);
+}
+
+Status Engine::put_archive(const std::string& id, const std::string& dir, const std::string& tar) {
+    DROVER_CHECK(call({.method = "PUT",
+                       .url = "/containers/" + id + "/archive?path=" + http::escape_segment(dir),
+                       .headers = {{"Content-Type", "application/x-tar"}},
+                       .body = tar},
+                      kSlowCallNs));
+    return {};
+}
+
 Status Engine::start(const std::string& id) {
     DROVER_CHECK(call({.method = "POST", .url = "/containers/" + id + "/start"}, kSlowCallNs));
     return {};
@@ -324,6 +337,7 @@ Result<ContainerInfo> Engine::inspect(const std::string& id_or_name) {
         info.labels = map_at(*config, "Labels");
         info.tty = bool_at(*config, "Tty");
         info.stop_signal = text_at(*config, "StopSignal");
+        info.user = text_at(*config, "User");
     }
     info.volumes = volumes_of(answer);
     info.cpus = text_at(answer, "HostConfig", "CpusetCpus");

@@ -42,6 +42,7 @@ struct ContainerInfo {
     std::string status;  // created, running, paused, restarting, removing, exited, dead
     std::string error;   // why it could not be started
     std::string stop_signal;
+    std::string user;
     std::string network;  // the first one with an address
     std::string ip;
     std::string ipv6;
@@ -112,6 +113,9 @@ class Engine {
     // AlreadyExists when the name is taken.
     Result<std::string> create(const std::string& name, const nlohmann::json& body);
     Status start(const std::string& id);
+    // Read and write a container's files as tar archives.
+    Result<std::string> get_archive(const std::string& id, const std::string& path);
+    Status put_archive(const std::string& id, const std::string& dir, const std::string& tar);
     Result<ContainerInfo> inspect(const std::string& id_or_name);
     // Measures the writable layer, the anonymous volumes and the log. The daemon must be on this machine.
     Result<FileUsage> disk_usage(const std::string& id);

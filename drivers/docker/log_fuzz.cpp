@@ -2,8 +2,10 @@
 // The daemon's log stream: whatever comes, no crash, and the same messages however the bytes are cut.
 #include "base/result.h"
 #include "drivers/docker/log_parser.h"
+#include "drivers/docker/single_tar.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+    drover::drivers::file_in_tar({reinterpret_cast<const char*>(data), size});  // also from the daemon
     using namespace drover::drivers;
     if (size == 0) return 0;
     const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);

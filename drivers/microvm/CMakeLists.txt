@@ -17,6 +17,7 @@ drover_room(NAME drivers_microvm ROOM drivers LIBS Drover::PluginSDK Drover::Ima
     probe.cpp
     qemu.cpp
     relay.cpp
+    returned_files.cpp
     start.cpp
     system.cpp
     tap.cpp
@@ -28,4 +29,6 @@ drover_fuzz(NAME microvm_guest_output LIBS Drover::PluginSDK
   SRCS
     guest_output.cpp
     guest_output_fuzz.cpp
+    returned_files.cpp
+    system.cpp
 )

@@ -12,6 +12,7 @@
 
 namespace drover::microvm {
 
+inline constexpr std::string_view kReturnedDir = "/alloc/data/";
 inline constexpr uint32_t kVsockPort = 1024;
 inline constexpr size_t kPayloadBytesMax = 256 << 10;
 inline constexpr size_t kWordBytesMax = 128 << 10;  // the kernel's limit on an argument or a variable
@@ -50,10 +51,12 @@ enum class Message : uint32_t {
     User = 28,       // "USER[:GROUP]"
     WorkDir = 29,    // path
     Bind = 30,       // uint32_t: 1 for read-only; source, '\0', target
+    // The guest also sends the next four, for /alloc/data, before the task's Exit.
     FileBegin = 31,  // FileInfo, path
     FileData = 32,   // a file's bytes, or a symlink's target
     FileEnd = 33,
-    Remove = 34,  // path
+    Remove = 34,   // path
+    Account = 35,  // the path of an account file, '\0', lines to append unless it has their IDs
 };
 
 struct ExitInfo {

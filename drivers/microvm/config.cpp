@@ -8,6 +8,7 @@
 #include "drivers/microvm/channel.h"
 #include "drivers/microvm/system.h"
 #include "drover/resolv_conf.h"
+#include "drover/users.h"
 
 namespace drover::microvm {
 namespace {
@@ -195,6 +196,10 @@ Result<Workload> make_workload(const sdk::TaskConfig& task, const VmConfig& conf
     if (!workload.work_dir.starts_with('/')) workload.work_dir.insert(0, "/");
     workload.alloc_dir = task.alloc_dir;
     workload.task_name = task.name;
+    workload.disk_bytes = config.disk_size_mb * kMiB;
+    if (task.account)
+        workload.accounts = {{"/etc/passwd", sdk::with_passwd_entry("", *task.account)},
+                             {"/etc/group", sdk::with_group_entries("", *task.account)}};
     for (const std::string& volume : config.volumes) {
         DROVER_TRY(workload.mounts.emplace_back(), parse_volume(volume));
     }

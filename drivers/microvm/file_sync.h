@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copies a task's alloc/, local/ and secrets/ directories into its guest, and later the host's changes to
-// them. Nothing is copied back. Other tasks can write to these directories, so no symlink is followed.
+// them. Other tasks can write to these directories, so no symlink is followed.
 #pragma once
 #include <deque>
 #include <map>

@@ -46,6 +46,7 @@ Status GuestOutput::receive(std::string_view bytes) {
 }
 
 Status GuestOutput::handle(const Frame& frame) {
+    if (on_file && frame.type >= Message::FileBegin && frame.type <= Message::Remove) return on_file(frame);
     if (frame.type < Message::Hello || frame.type > Message::Ack)
         return protocol_error(fmt::format("a frame of type {}", static_cast<uint32_t>(frame.type)));
     if (frame.session != 0) {

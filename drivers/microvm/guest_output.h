@@ -2,6 +2,7 @@
 // Parses everything that a guest sends: its channel and its console. The guest is untrusted, so all buffers
 // are bounded. There is no I/O here.
 #pragma once
+#include <functional>
 #include <map>
 
 #include "drivers/microvm/channel.h"
@@ -19,6 +20,9 @@ class GuestOutput {
 
     // Returns an error if the guest breaks the protocol. Ignores what follows the task's exit.
     Status receive(std::string_view bytes);
+
+    // Gets the frames of returned files. Without it, they break the protocol.
+    std::function<Status(const Frame&)> on_file;
 
     bool booted = false, started = false;
     std::optional<sdk::ExitResult> exit;

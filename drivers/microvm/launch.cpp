@@ -27,6 +27,8 @@ const sdk::Schema<Launch>& launch_schema() {
                                      .optional("work_dir", &Workload::work_dir)
                                      .optional("hostname", &Workload::hostname)
                                      .optional("files", &Workload::files)
+                                     .optional("accounts", &Workload::accounts)
+                                     .optional("disk_bytes", &Workload::disk_bytes)
                                      .blocks("mounts", &Workload::mounts, mount)
                                      .required("alloc_dir", &Workload::alloc_dir)
                                      .required("task_name", &Workload::task_name);

@@ -33,6 +33,8 @@ struct Workload {
     sdk::StringMap files;  // by their path in the guest
     std::vector<BindMount> mounts;
     std::string alloc_dir, task_name;
+    sdk::StringMap accounts;  // lines to add, by the path of their file
+    int64_t disk_bytes = 0;
 };
 
 // A relay's instructions. They contain the task's environment, and the relay deletes them.

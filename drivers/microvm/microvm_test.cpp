@@ -12,6 +12,7 @@
 #include "drivers/microvm/guest_output.h"
 #include "drivers/microvm/kernel.h"
 #include "drivers/microvm/probe.h"
+#include "drivers/microvm/returned_files.h"
 #include "drivers/microvm/system.h"
 
 namespace drover::microvm {
@@ -134,6 +135,37 @@ TEST_F(Microvm, SendsOnlyChangedFilesAndFollowsNoSymlink) {
     put("/t/secrets/key", "two");
     ::unlink((dir_ + "/t/secrets/link").c_str());
     EXPECT_THAT(changes(), ElementsAre("/secrets/link", "/secrets/key", "two"));
+}
+
+TEST_F(Microvm, TakesBackOnlyPlainFilesInAllocData) {
+    put("/alloc/data/old", "");
+    put("/t/local/kept", "kept");
+    const auto file = [](const std::string& path, uint32_t mode = S_IFREG | 06755,
+                         std::string_view bytes = "new") {
+        std::string frames;
+        append_file(frames, path, {.mode = mode}, bytes);
+        return frames;
+    };
+    const auto accepts = [&](const std::string& frames) {
+        ReturnedFiles files(std::move(*Directory::open(dir_)), "t", 100);
+        GuestOutput guest;
+        guest.on_file = [&](const Frame& frame) { return files.receive(frame); };
+        return guest.receive(frames) && files.commit();
+    };
+    ASSERT_TRUE(accepts(file("/alloc/data/out") + file("/alloc/data/link", S_IFLNK, "../../t/local") +
+                        frame_of(Message::Remove, 0, "/alloc/data/old") +
+                        frame_of(Message::Remove, 0, "/alloc/data/link/kept")));
+    for (const std::string& frames :
+         {file("/t/local/kept"), file("/alloc/data/../../t/local/kept"), file("/alloc/data/link/kept"),
+          file("/alloc/data/", S_IFDIR), file("/alloc/data/node", S_IFCHR),
+          frame_of(Message::FileData, 0, "x"),
+          file("/alloc/data/first") + file("/alloc/data/big", S_IFREG, std::string(100, 'x'))})
+        EXPECT_FALSE(accepts(frames));
+    const auto root = Directory::open(dir_);
+    EXPECT_THAT(*root->subdir("alloc/data")->list(), ElementsAre("link", "out"));
+    EXPECT_THAT(*root->subdir("t")->list(), ElementsAre("local"));
+    EXPECT_EQ(root->find("alloc/data/out")->mode & 07777, 0755U);
+    EXPECT_EQ(*root->read("t/local/kept", 10), "kept");
 }
 
 TEST_F(Microvm, AllowsOnlyFilesBelowImagePaths) {

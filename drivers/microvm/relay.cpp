@@ -14,12 +14,14 @@
 #include "drivers/microvm/backend.h"
 #include "drivers/microvm/file_sync.h"
 #include "drivers/microvm/guest_output.h"
+#include "drivers/microvm/returned_files.h"
 #include "drivers/microvm/system.h"
 #include "drivers/microvm/tap.h"
 
 namespace drover::microvm {
 namespace {
 
+constexpr const char* kReturnFailed = "copy /alloc/data out of the VM";
 constexpr size_t kClientsMax = 64;
 constexpr size_t kQueuedBytesMax = 256 << 10;  // beyond this, nothing more is read for the guest
 constexpr int64_t kClockPeriodNs = 60 * kSecondNs;
@@ -93,6 +95,7 @@ class Relay {
     GuestOutput guest_;
     Console console_;
     std::optional<FileSync> files_;
+    std::optional<ReturnedFiles> returned_;
     std::map<uint32_t, Client> clients_;
     uint32_t last_session_ = 0, unacknowledged_ = 0;
     std::string to_guest_;
@@ -116,6 +119,12 @@ Status Relay::start() {
     if (launch_.workload) {
         DROVER_CHECK(listen_at(control_.get(), launch_.dir, kControlSocket));
         DROVER_TRY(Directory alloc_dir, Directory::open(launch_.workload->alloc_dir + "/"));
+        DROVER_TRY(auto same_dir, alloc_dir.subdir(""));
+        returned_.emplace(std::move(same_dir), launch_.workload->task_name,
+                          static_cast<uint64_t>(launch_.workload->disk_bytes));
+        guest_.on_file = [this](const Frame& frame) {
+            return returned_->receive(frame).context(kReturnFailed);
+        };
         files_.emplace(std::move(alloc_dir), launch_.workload->task_name);
     } else {
         ::prctl(PR_SET_PDEATHSIG, SIGTERM);  // no shim supervises a test guest
@@ -158,6 +167,8 @@ std::optional<std::string_view> Relay::read_some(int fd) {
 Status Relay::step() {
     wait_for_events();
     DROVER_CHECK(read_guest());
+    if (guest_.exit && guest_.exit->error.empty() && returned_)
+        DROVER_CHECK(returned_->commit().context(kReturnFailed));
     if (guest_.exit) result_ = guest_.exit;
     if (!result_) read_console();
     if (!result_) read_signals();
@@ -310,6 +321,7 @@ void Relay::send_command() {
     for (const BindMount& mount : workload.mounts)
         send(Message::Bind, pack(uint32_t{mount.read_only}, mount.source + '\0' + mount.target));
     for (const std::string& entry : workload.env) send(Message::Env, entry);
+    for (const auto& [path, lines] : workload.accounts) send(Message::Account, (path + '\0').append(lines));
     send(Message::User, workload.user);
     send(Message::WorkDir, workload.work_dir);
     for (const std::string& word : workload.command) send(Message::Arg, word);
@@ -318,6 +330,7 @@ void Relay::send_command() {
 
 void Relay::finish() {
     hypervisor_.stop();
+    returned_.reset();
     // If this fails, the task's exit code is still the relay's own.
     static_cast<void>(save_file(launch_.dir + "/" + kResultFile, result_schema().encode(*result_)));
     for (const auto& [id, client] : clients_) write_some(client.socket.get(), guest_.sessions[id]);

@@ -5,7 +5,6 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup net plugin-sdk
     container_request.cpp
     image_mounts.cpp
     image_process.cpp
-    image_user.cpp
     image_volumes.cpp
     isolation.cpp
     network.cpp

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Combines the task's process settings with the image's defaults, by Docker's rules.
 #include "base/search_path.h"
+#include "drivers/container/image_user.h"
 #include "drivers/oci/container_request.h"
-#include "drivers/oci/image_user.h"
+#include "drover/users.h"
 
 namespace drover::drivers::oci {
 namespace {
@@ -43,9 +44,15 @@ std::optional<std::string> find_init_program() {
 }
 
 Status set_process(const ContainerRequest& request, const images::ImageConfig& image, Bundle& bundle) {
+    DROVER_TRY(auto accounts, AccountFiles::read({{"/", bundle.root}}));
+    for (const auto& [name, text] : accounts.add_account(request.task)) {
+        DROVER_TRY(const auto root, Directory::open(bundle.root));
+        DROVER_CHECK(root.write("etc/" + name, text, {0644, root.self().owner}));
+    }
     DROVER_TRY(const ImageUser user,
-               find_image_user(bundle.root, request.task.user.empty() ? image.user : request.task.user,
-                               request.config.group_add));
+               find_image_user(accounts, request.task.user.empty() ? image.user : request.task.user,
+                               request.spec.groups));
+    DROVER_CHECK(sdk::grant_volume_access(request.task, user.ids));
     bundle.uid = user.ids.uid;
     bundle.gid = user.ids.gid;
     bundle.groups = user.ids.groups;

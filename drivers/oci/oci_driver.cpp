@@ -16,6 +16,7 @@
 #include "drivers/common/limits.h"
 #include "drivers/container/permissions.h"
 #include "drivers/oci/container_request.h"
+#include "drivers/oci/restricted.h"
 #include "net/bridge.h"
 #include "net/ip.h"
 
@@ -143,6 +144,8 @@ Result<sdk::ExecProgram> OciDriver::exec_program(const sdk::ProcessTask& task,
                                           CommandLookup::PathFirst));
     // The runtime joins the network in the bundle, unless the container has a user namespace.
     if (!path_exists(userns_run_dir(bundle_dir(task.id())))) program.network_namespace.clear();
+    DROVER_TRY(const std::string shim, shim_path());
+    if (denies_setuid(bundle_dir(task.id()))) deny_newer_calls(shim, program);
     return program;
 }
 

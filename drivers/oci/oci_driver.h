@@ -58,8 +58,8 @@ class OciDriver : public ProcessDriver {
         std::optional<sdk::DriverNetwork> network() const;
     };
     struct Start {
-        std::stop_source stop;  // stopped with the call's token, or by recover_task()
-        bool has_slot = false;
+        std::stop_source stop;      // stopped with the call's token, or by recover_task()
+        int64_t slot_until_ns = 0;  // monotonic
     };
 
     Result<sdk::ProcessSpec> prepare(const sdk::TaskConfig& task) override;
@@ -106,7 +106,7 @@ class OciDriver : public ProcessDriver {
     OciPluginConfig config_ = *decode_plugin_config("");
     std::string versioned_runtime_, runtime_version_;
     std::map<std::string, std::shared_ptr<Start>> starts_;
-    size_t free_slots_ = ProcessDriver::starts_at_once();
+    const size_t slots_ = ProcessDriver::starts_at_once();
     std::condition_variable_any slot_freed_;
     images::StoreUsage usage_;  // after the last collection
     bool collection_requested_ = false, closing_ = false;

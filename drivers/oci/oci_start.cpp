@@ -6,6 +6,7 @@
 #include "drivers/bundle/bundle_files.h"
 #include "drivers/bundle/cdi_edits.h"
 #include "drivers/bundle/runtime.h"
+#include "drivers/bundle/work_dir.h"
 #include "drivers/cdi/task_edits.h"
 #include "drivers/common/command_path.h"
 #include "drivers/oci/container_request.h"
@@ -17,6 +18,7 @@
 namespace drover::drivers::oci {
 namespace {
 
+constexpr int64_t kLaunchSlotNs = 3 * kSecond;  // a launch that takes longer probably waits for a volume
 constexpr char kRecordFile[] = "/record";
 constexpr char kPinsDir[] = "/mounts";
 constexpr char kMappedDir[] = "/mapped";
@@ -76,11 +78,18 @@ std::shared_ptr<OciDriver::Start> OciDriver::find_start(const std::string& task_
 Status OciDriver::await_launch_slot(const std::string& task_id) {
     std::unique_lock lock(mutex_);
     Start& start = *starts_.at(task_id);
-    slot_freed_.wait(lock, start.stop.get_token(), [&] { return free_slots_ > 0; });
+    const auto has_free_slot = [&] {
+        const auto holds_slot = [now = mono_now()](const auto& other) {
+            return other.second->slot_until_ns > now;
+        };
+        return static_cast<size_t>(std::ranges::count_if(starts_, holds_slot)) < slots_;
+    };
+    while (!start.stop.stop_requested() &&
+           !slot_freed_.wait_for(lock, start.stop.get_token(), std::chrono::seconds(1), has_free_slot)) {
+    }
     if (start.stop.stop_requested())
         return make_error(Code::Cancelled, "cancelled, because the task is stopping");
-    --free_slots_;
-    start.has_slot = true;
+    start.slot_until_ns = mono_now() + kLaunchSlotNs;
     return {};
 }
 
@@ -135,7 +144,6 @@ Result<sdk::StartedTask> OciDriver::start_task(const sdk::TaskConfig& task) {
         started = Error(started.error()).with_retry(Retry::Yes);
     }
     std::lock_guard lock(mutex_);
-    if (start->has_slot) ++free_slots_;
     slot_freed_.notify_one();
     starts_.erase(task.id);
     return started;
@@ -163,6 +171,8 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     if (score != 0 || task.resources.linux_resources.oom_score_adj != 0)
         spec.oom_score_adj = static_cast<int>(score);
     if (task.isolation == Isolation::Restricted) DROVER_CHECK(launch_in_user_namespace(task, dir, spec));
+    DROVER_TRY(const std::string shim, shim_path());
+    if (must_deny_setuid(task)) deny_newer_calls(shim, spec);
 
     // If the plugin dies during a start, the agent repeats it. The container may be running by now.
     if (const auto earlier = Record::read(dir); earlier && earlier->prepared) return spec;
@@ -212,7 +222,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
 
     DROVER_TRY(const std::string files, make_layer_dir(task));
     const bool restricted = task.isolation == Isolation::Restricted;
-    const IdMap ids = restricted ? id_range_of(task.namespace_name) : IdMap();
+    const IdMap ids = restricted ? id_map_of(task) : IdMap();
     std::optional<IdMapper> mapper;
     images::Image layers = image;
     if (restricted) {
@@ -230,7 +240,26 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
     const VolumeStore volumes{state_dir() + "/.volumes",
                               [stop = sdk::current_call().stop] { return stop.stop_requested(); }, &budget};
     DROVER_CHECK(set_mounts(request, image.config, dir, volumes, pins, bundle));
-    if (mapper) DROVER_CHECK(map_mounts(ids, files, *mapper, bundle));
+    if (needs_user_to_enter(task, bundle)) {
+        DROVER_TRY(const std::string shim, shim_path());
+        DROVER_CHECK(enter_work_dir_as_user(shim, dir, CommandLookup::PathFirst, bundle));
+    }
+    if (mapper) {
+        DROVER_TRY(auto unmapped, map_mounts(ids, files, *mapper, bundle));
+        std::erase_if(unmapped, [&](const auto& path) {
+            return std::ranges::count(task.mounts, path, &sdk::Mount::task_path) == 0;
+        });
+        if (!unmapped.empty() && ids.own_uids.empty())
+            context().emit_event(
+                {task.id,
+                 task.alloc_id,
+                 task.name,
+                 0,
+                 fmt::format("The file system at {} cannot map IDs, so the task has only the permissions of "
+                             "\"others\" there. An operator can map its user in the namespace's runs block",
+                             join(unmapped, ", ")),
+                 {}});
+    }
     DROVER_CHECK(apply_cdi_edits(edits, HostView(), bundle));
     if (restricted) return write_userns_config(task, ids, dir, bundle);
     DROVER_TRY(const std::string secret, memory_file(task, "config.json"));

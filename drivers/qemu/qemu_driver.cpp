@@ -76,8 +76,7 @@ Result<sdk::ProcessUser> isolated_user(const sdk::TaskConfig& task, const QemuTa
         return Error(Code::PermissionDenied,
                      isolation_refusal(fmt::format("user = {:?}", task.user), task.isolation,
                                        "remove it; the emulator gets a user of its own"));
-    DROVER_TRY(auto user, find_user(task.user.substr(std::string_view(kDynamicUser).size())));
-    DROVER_TRY(user, without_system_ids(task, user));
+    DROVER_TRY(auto user, task_user(task));
     if (struct stat kvm{}; config.accelerator == "kvm" && ::stat("/dev/kvm", &kvm) == 0 && kvm.st_gid != 0)
         user.groups.push_back(kvm.st_gid);
     const auto disk = find_guest_file("image_path", config.image_path, task.task_dir(), {task.alloc_dir});
@@ -220,7 +219,7 @@ Result<sdk::ProcessSpec> QemuDriver::prepare(const sdk::TaskConfig& task) {
     if (is_isolated(task)) {
         DROVER_TRY(spec.user, isolated_user(task, task_config));
     } else if (!task.user.empty()) {
-        DROVER_TRY(spec.user, find_user(task.user));
+        DROVER_TRY(spec.user, task_user(task));
     }
     if (task_config.accelerator == "kvm") {
         // Everything the job may have wrong is said before the check of kvm, which may take its time.
@@ -234,6 +233,7 @@ Result<sdk::ProcessSpec> QemuDriver::prepare(const sdk::TaskConfig& task) {
     DROVER_CHECK(pins.mount());
     spec.task_id = task.id;
     spec.command = emulator;
+    spec.no_new_privs = is_isolated(task);
     if (task.network_isolation && task.network_isolation->mode == sdk::NetworkMode::Group)
         spec.network_namespace = task.network_isolation->path;
     spec.work_dir = task.task_dir();
@@ -246,6 +246,8 @@ Result<sdk::ProcessSpec> QemuDriver::prepare(const sdk::TaskConfig& task) {
         resources.memory_mb += qemu_overhead_mb(resources.memory_mb);
         spec.limits = resource_limits(resources);
         spec.limits.memory_soft_bytes.reset();  // a guest does not give back what it once had
+        if (is_isolated(task) && cgroup::require_controllers({"pids"}))
+            spec.limits.pids_max = kIsolatedPidsLimit;
     }
     DROVER_CHECK(make_dirs(task_dir(task.id), 0700));
     DROVER_CHECK(make_run_dir(sockets, 0700, task_dir(task.id)));

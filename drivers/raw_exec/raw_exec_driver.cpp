@@ -127,7 +127,7 @@ Result<sdk::ProcessSpec> RawExecDriver::prepare(const sdk::TaskConfig& task) {
     spec.stderr_path = task.stderr_path;
     DROVER_TRY(DeniedIds denied, DeniedIds::parse(plugin.denied_host_uids, plugin.denied_host_gids));
     if (!task.user.empty()) {
-        DROVER_TRY(spec.user, find_user(task.user));
+        DROVER_TRY(spec.user, task_user(task));
     }
     const sdk::ProcessUser runs_as =
         spec.user.value_or(sdk::ProcessUser{.uid = ::geteuid(), .gid = ::getegid(), .groups = {}});

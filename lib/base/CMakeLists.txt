@@ -27,6 +27,7 @@ drover_room(NAME base LIBS drover_fmt
     thread_pool.cpp
     unicode.cpp
     uuid.cpp
+    volume_access.cpp
 )
 # A separate object file, so that plugins that read no JSON do not link the parser.
 set_source_files_properties(json.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -44,9 +44,11 @@ std::vector<std::string> hidden_below(const std::string& source, const std::vect
     if (root.empty()) return {};
     // The set sorts each directory directly before the paths inside it, so the second loop can skip those.
     std::set<std::string> exposed;
-    for (const std::string& path : hidden)
+    for (const std::string& path : hidden) {
+        if (path.ends_with(kResolvedDirectory) && !path.starts_with(root)) continue;
         if (const auto resolved = resolved_prefix(path); resolved.starts_with(root))
             exposed.insert(resolved.substr(root.size() - 1));
+    }
     std::vector<std::string> suffixes;
     for (const std::string& suffix : exposed)
         if (suffixes.empty() || !suffix.starts_with(suffixes.back() + "/"))

@@ -9,6 +9,10 @@
 
 namespace drover {
 
+// Ends a hidden directory whose links are already resolved. It is accessed only if a source contains it, so
+// it may be on a file system that hangs.
+inline constexpr std::string_view kResolvedDirectory = "/.";
+
 // Stores the list of host paths to hide from tasks. The paths must be absolute, but need not exist.
 Status write_hidden_paths(const std::string& task_state_dir, const std::vector<std::string>& paths);
 // Returns the stored paths, or an empty list if none were written.

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <thread>
 
 #include "base/clock.h"
 #include "base/fd.h"
@@ -49,6 +50,24 @@ bool exchange(UniqueFd& in, UniqueFd& out, UniqueFd& err, UniqueFd& program, std
     return true;
 }
 
+int reap_command(pid_t pid) {
+    int status = 0;
+    while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    return status;
+}
+
+// A process that waits for a file server or a device may not die until that responds.
+void kill_or_abandon(const Launched& child) {
+    constexpr int kExitWaitMs = 2000;
+    ::kill(-child.pid, SIGKILL);
+    pollfd exit{child.pidfd.get(), POLLIN, 0};
+    if (child.pidfd && ::poll(&exit, 1, kExitWaitMs) <= 0)
+        std::thread(reap_command, child.pid).detach();
+    else
+        reap_command(child.pid);
+}
+
 }  // namespace
 
 Result<CommandOutput> run_command(const std::vector<std::string>& argv, const CommandOptions& options) {
@@ -80,15 +99,13 @@ Result<CommandOutput> run_command(const std::vector<std::string>& argv, const Co
         exchange(sides[0][0], sides[1][0], sides[2][0], child.pidfd, {}, mono_now() + options.grace_ns, {},
                  result);
     }
-    if (!in_time) ::kill(-child.pid, SIGKILL);
-    int status = 0;
-    while (::waitpid(child.pid, &status, 0) < 0 && errno == EINTR) {
-    }
+    if (!in_time) kill_or_abandon(child);
     if (!in_time && options.given_up && options.given_up())
         return make_error(Code::Cancelled, "{}: cancelled", argv[0]);
     if (!in_time)
         return make_error(Code::DeadlineExceeded, "{}: timed out after {}", argv[0],
                           format_duration(options.timeout_ns));
+    const int status = reap_command(child.pid);
     result.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     return result;
 }

@@ -31,8 +31,8 @@ struct CommandOutput {
     std::string both() const { return output + error_output; }
 };
 
-// argv[0] is an absolute path. DeadlineExceeded: it, or one that it left with its outputs, did not end; its session was
-// killed. Blocks. Any thread.
+// argv[0] is an absolute path. DeadlineExceeded: it, or one that it left with its outputs, did not end; its
+// session was killed, and is abandoned if the kernel cannot end it. Blocks. Any thread.
 Result<CommandOutput> run_command(const std::vector<std::string>& argv, const CommandOptions& options);
 
 }  // namespace drover

@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <cstdlib>
 #include <cstring>
+#include <filesystem>
+#include <map>
 
 #include "base/fd.h"
 #include "base/strings.h"
@@ -43,6 +45,30 @@ Result<std::string> systemctl(std::vector<std::string> arguments, int64_t timeou
         run_command(arguments, {.timeout_ns = timeout_ns, .environment = &environment}).context(command));
     if (done.exit_code == 0) return std::move(done.output);
     return make_error(Code::FailedPrecondition, "{}: {}", command, trim(done.both()));
+}
+
+std::vector<MountUnit> mounts_of(const std::string& path, int64_t timeout_ns) {
+    std::vector<std::string> command{"show", "--property=Id,ActiveState,WantedBy,RequiredBy", "--"};
+    for (auto dir = std::filesystem::path(path).lexically_normal(); dir.has_relative_path();
+         dir = dir.parent_path())
+        command.insert(command.begin() + 3, dir);
+    std::vector<MountUnit> mounts;
+    if (command.size() == 3) return mounts;
+    // An unprivileged server cannot ask on a host without D-Bus, and must start all the same.
+    const auto output = systemctl(command, timeout_ns).value_or("");
+    std::map<std::string, std::string> unit;
+    for (const auto& line : split(output + "\n", '\n')) {
+        if (const size_t equals = line.find('='); equals != std::string::npos) {
+            unit[line.substr(0, equals)] = line.substr(equals + 1);
+            continue;
+        }
+        const bool active = unit["ActiveState"] == "active";
+        if (unit["Id"].ends_with(".mount") &&
+            (active || !unit["WantedBy"].empty() || !unit["RequiredBy"].empty()))
+            mounts.push_back({unit["Id"], active});
+        unit.clear();
+    }
+    return mounts;
 }
 
 bool is_unit_variable(std::string_view name) {

@@ -18,6 +18,14 @@ void notify(std::string_view message);
 // Runs systemctl, and returns its output. Blocks for at most `timeout_ns`.
 Result<std::string> systemctl(std::vector<std::string> arguments, int64_t timeout_ns);
 
+struct MountUnit {
+    std::string name;
+    bool active = false;
+};
+// Returns the mounts at or above `path`, outermost first, that exist or that systemd wants. Does not access
+// the path, so resolve its links first.
+std::vector<MountUnit> mounts_of(const std::string& path, int64_t timeout_ns);
+
 // Returns true for an environment variable that describes the unit, and would mislead its child processes.
 bool is_unit_variable(std::string_view name);
 

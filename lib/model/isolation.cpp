@@ -35,10 +35,10 @@ class IsolationCheck {
         for (const auto& service : group.services()) check_service(service);
     }
 
-    void check_task(const Task& task) {
+    void check_task(const Task& task, bool has_mapped_user) {
         const auto& driver = task.driver();
         if (driver == "raw_exec") refuse(R"(driver = "raw_exec")", "use exec, or an image");
-        if (driver == "exec" || driver == "java") check_host_user(task.user());
+        if ((driver == "exec" || driver == "java") && !has_mapped_user) check_host_user(task.user());
         if (driver == "qemu" && !task.user().empty())
             refuse(fmt::format("user = {:?}", task.user()),
                    "remove it; the emulator runs as a dedicated user");
@@ -118,7 +118,19 @@ Isolation enforced_isolation(const Node& node, std::string_view driver) {
     return isolation_in(node, isolation_attribute(driver));
 }
 
-std::vector<std::string> isolation_violations(const Job& job, const TaskGroup& group, Isolation level) {
+std::vector<std::string> mapped_users(const Namespace& ns, const TaskGroup& group) {
+    const auto is_root = [](const std::string& id) { return id == "root" || parse_uint(id) == 0U; };
+    std::vector<std::string> out;
+    for (const auto& [token, user] : ns.runs().users())
+        if (std::ranges::count(group.tasks(), user, &Task::user) > 0 && std::ranges::count(out, user) == 0 &&
+            std::ranges::none_of(split(user, ':'), is_root))
+            out.push_back(user);
+    std::ranges::sort(out);
+    return out;
+}
+
+std::vector<std::string> isolation_violations(const Job& job, const TaskGroup& group, Isolation level,
+                                              const std::vector<std::string>& mapped_users) {
     std::vector<std::string> out;
     if (level == Isolation::Privileged) return out;
     if (runs_on_every_node(job.type()))
@@ -127,7 +139,8 @@ std::vector<std::string> isolation_violations(const Job& job, const TaskGroup& g
     const auto place = fmt::format("group {:?}", group.name());
     IsolationCheck(level, place, out).check_group(group);
     for (const auto& task : group.tasks())
-        IsolationCheck(level, fmt::format("{}, task {:?}", place, task.name()), out).check_task(task);
+        IsolationCheck(level, fmt::format("{}, task {:?}", place, task.name()), out)
+            .check_task(task, std::ranges::count(mapped_users, task.user()) > 0);
     return out;
 }
 

@@ -10,6 +10,7 @@
 #include "model/expression_budget.h"
 #include "model/status.h"
 #include "proto/model/host_volume.pb.h"
+#include "proto/model/node.pb.h"
 
 namespace drover::model {
 namespace {
@@ -20,6 +21,11 @@ constexpr std::string_view kAccessModes[] = {kReaderOnly, kAnyWriter, kSingleWri
 constexpr size_t kVolumeNameMax = 128, kVolumeBytesMax = 64 << 10;
 
 }  // namespace
+
+std::string volume_fault(const Node& node, std::string_view key) {
+    const auto found = node.attributes().find(fmt::format("{}{}", kVolumeFaultPrefix, key));
+    return found == node.attributes().end() ? "" : found->second;
+}
 
 bool awaits_node(const HostVolume& volume) {
     return volume.state() == kVolumePending || volume.state() == kVolumeDeleted;

@@ -11,6 +11,7 @@
 namespace drover::model {
 
 class HostVolume;
+class Node;
 class VolumeRequest;
 
 // The node has not created or verified the volume yet.
@@ -31,6 +32,12 @@ bool awaits_node(const HostVolume& volume);
 std::string volume_source(const VolumeRequest& request, std::string_view alloc_name);
 std::string_view access_mode_of(const VolumeRequest& request);
 bool volume_allows(const HostVolume& volume, const VolumeRequest& request);
+
+// A node has an attribute with this prefix for each host volume that fails its probe. The rest of the name is
+// the volume's key: the name of a static volume, or the ID of a dynamic one. The value is the reason.
+inline constexpr std::string_view kVolumeFaultPrefix = "unique.host_volume.unavailable.";
+// Returns that reason, or "".
+std::string volume_fault(const Node& node, std::string_view key);
 
 // Parameters of the built-in mkdir plugin.
 struct MkdirParameters {

@@ -76,6 +76,8 @@ class NodePort {
 
     // Waits for the device's plugin. The servers learn of the change with the next fingerprint.
     virtual Status clear_device_fault(const std::string& device_id) = 0;
+    // Probes a host volume, and records its current file system as the right one.
+    virtual Status accept_volume(const std::string& volume) = 0;
 
     virtual bool has_alloc(const std::string& alloc_id) const = 0;
 

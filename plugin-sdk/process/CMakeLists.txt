@@ -17,6 +17,7 @@ drover_room(NAME sdk_process ROOM plugin-sdk DEPS base cgroup LIBS drover_grpc T
     spec_writer.cpp
     task_dir.cpp
     usage.cpp
+    user_database.cpp
     users.cpp
 )
 target_include_directories(drover_sdk_process PUBLIC ${PROJECT_SOURCE_DIR}/plugin-sdk/include)
@@ -31,6 +32,7 @@ drover_test(NAME sdk_process DEPS sdk_process cgroup base
     process_refused_test.cpp
     process_task_test.cpp
     spec_writer_test.cpp
+    users_test.cpp
 )
 drover_test(NAME process_crash LABEL restart TIMEOUT 400 SRCS process_crash_test.cpp DEPS sdk_process cgroup base)
 drover_fuzz(NAME shim_frame SRCS shim_frame_fuzz.cpp DEPS base SEEDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz_seeds)

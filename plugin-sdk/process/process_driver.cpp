@@ -9,6 +9,7 @@
 #include <csignal>
 #include <thread>
 
+#include "base/clock.h"
 #include "base/directory.h"
 #include "base/disk_usage.h"
 #include "base/files.h"
@@ -19,6 +20,7 @@
 #include "cgroup/delegation.h"
 #include "drover/config.h"
 #include "drover/signals.h"
+#include "drover/users.h"
 #include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/process/memory_dir.h"
 #include "plugin-sdk/process/signal_all.h"
@@ -32,6 +34,7 @@ constexpr int kStopSignalDefault = SIGINT;
 // A launch that hangs keeps its place until launch_timeout_ns: hence not one for each core.
 constexpr size_t kStartsPerCore = 4, kStartsMin = 16;
 constexpr std::chrono::milliseconds kLookAgain(20);
+constexpr int64_t kAwaitStartNs = 10 * kSecond;
 
 // For people who look at a stored handle; recovery needs the task's id only.
 struct HandleState {
@@ -49,15 +52,6 @@ const Schema<HandleState>& handle_schema() {
 Status check_output(const std::string& path, std::string_view which) {
     if (path.empty() || path_exists(path)) return {};  // trusted path: existence check only
     return make_error(Code::NotFound, "{}: \"{}\" does not exist", which, path);
-}
-
-// With dynamic_workload_users a host makes up a user for each task whose job names none, by its number alone.
-Result<ProcessUser> task_user(const std::string& user, const Capabilities& capabilities) {
-    constexpr std::string_view kMadeUp = "nomad-";
-    if ((capabilities.dynamic_workload_users || capabilities.isolation != Isolation::Privileged) &&
-        starts_with(user, kMadeUp))
-        if (const std::string id = user.substr(kMadeUp.size()); parse_uint(id).value_or(0) != 0) return find_user(id);
-    return find_user(user);
 }
 
 // Of a command that the driver itself finds cannot be run, as of one that the kernel does not run.
@@ -205,6 +199,11 @@ Result<ProcessHost*> ProcessDriver::host() {
     return host_.get();
 }
 
+Result<std::string> ProcessDriver::shim_path() {
+    DROVER_TRY(const ProcessHost* host, this->host());
+    return host->shim_path();
+}
+
 Result<std::shared_ptr<ProcessDriver::Task>> ProcessDriver::find(const std::string& task_id) {
     std::lock_guard lock(mutex_);
     auto it = tasks_.find(task_id);
@@ -245,7 +244,7 @@ Result<ProcessSpec> ProcessDriver::complete_spec(const TaskConfig& config) {
     DROVER_CHECK(check_start_wanted());
     DROVER_TRY(ProcessSpec spec, prepare(config));
     if (!spec.user && spec.pid_file.empty() && !config.user.empty()) {
-        DROVER_TRY(spec.user, task_user(config.user, capabilities()));
+        DROVER_TRY(spec.user, task_user(config));
     }
     if (const auto score = config.resources.linux_resources.oom_score_adj; score > 0 && !spec.oom_score_adj)
         spec.oom_score_adj = static_cast<int>(score);
@@ -345,6 +344,7 @@ Status ProcessDriver::destroy_task(const std::string& task_id, Force force) {
         process = (*known)->process;
     } else {
         DROVER_TRY(ProcessHost * host, this->host());
+        const int64_t deadline = mono_now() + kAwaitStartNs;
         for (bool starting = true; starting && !process;) {
             std::unique_lock lock(mutex_);
             starting = starting_.contains(task_id);
@@ -355,6 +355,9 @@ Status ProcessDriver::destroy_task(const std::string& task_id, Force force) {
             } else if (found.error().code() != Code::NotFound) {
                 return std::move(found).error().context("destroy task " + task_id);
             } else if (starting) {  // it is being prepared, and has no task directory yet
+                if (mono_now() > deadline)
+                    return recoverable_error(
+                        "its start is blocked, perhaps by a file system that does not respond");
                 lock.lock();
                 start_over_.wait_for(lock, kLookAgain, [&] { return !starting_.contains(task_id); });
             }

@@ -68,8 +68,8 @@ Status check(const ProcessSpec& spec) {
         if (entry.find('=') == std::string::npos)
             return make_error(Code::InvalidArgument, "environment entry \"{}\": expected NAME=VALUE", entry);
     }
-    if (spec.user && spec.user->groups.size() > 64)
-        return make_error(Code::InvalidArgument, "{} supplementary groups, at most 64 are supported",
+    if (spec.user && spec.user->groups.size() > 1024)
+        return make_error(Code::InvalidArgument, "{} supplementary groups, at most 1024 are supported",
                           spec.user->groups.size());
     if (spec.user && ::geteuid() != 0 && spec.user->uid != ::geteuid())
         return make_error(Code::PermissionDenied, "only root may start a task as user {}; this driver runs as user {}",

@@ -1,47 +1,81 @@
 // SPDX-License-Identifier: Apache-2.0
-// From the user of a job file to the numbers a process runs with.
-#include <grp.h>
-#include <pwd.h>
+#include "drover/users.h"
 
+#include <algorithm>
+
+#include "base/isolation_rules.h"
 #include "base/strings.h"
-#include "drover/exec_process.h"
+#include "base/volume_access.h"
 
 namespace drover::sdk {
+namespace {
+
+ProcessUser ids_of(const UserAccount& account) {
+    ProcessUser user{account.uid, account.gid, {}};
+    for (const auto& group : account.groups) user.groups.push_back(group.gid);
+    return user;
+}
+
+// A directory server may return text that an account file cannot hold.
+std::string account_field(const std::string& text, const std::string& fallback) {
+    return text.empty() || text.find_first_of(":\n") != std::string::npos ? fallback : text;
+}
+
+std::string login_name(const UserAccount& account) {
+    return account_field(account.name, fmt::format("user{}", account.uid));
+}
+
+void append_account(std::string& file, const std::string& name, uint32_t id, const std::string& rest) {
+    for (const auto& line : split(file, '\n'))
+        if (const auto fields = split(line, ':');
+            fields.size() > 2 && parse_uint(fields[2]) == id && !line.starts_with('#'))
+            return;
+    if (!file.empty() && !file.ends_with('\n')) file += '\n';
+    file += fmt::format("{}:x:{}:{}\n", name, id, rest);
+}
+
+}  // namespace
 
 Result<ProcessUser> find_user(const std::string& user) {
-    std::vector<char> buffer(16 << 10);
-    struct passwd entry {};
-    struct passwd* found = nullptr;
-    std::string name = user;
-    std::optional<uint64_t> uid, gid;
-    if (size_t colon = user.find(':'); colon != std::string::npos) {
-        name = user.substr(0, colon);
-        gid = parse_uint(user.substr(colon + 1));
-        if (!gid) return make_error(Code::InvalidArgument, "user \"{}\": the group must be a number", user);
+    DROVER_TRY(const auto account, find_account(user));
+    return ids_of(account);
+}
+
+Result<ProcessUser> task_user(const TaskConfig& task) {
+    DROVER_TRY(const auto account,
+               task.account ? Result<UserAccount>(*task.account) : find_account(task.user));
+    ProcessUser user = ids_of(account);
+    if (task.isolation == Isolation::Privileged) return user;
+    if (std::min(user.uid, user.gid) < (account.mapped ? 1 : kFirstRegularId))
+        return Error(
+            Code::PermissionDenied,
+            isolation_refusal(fmt::format("user = {:?} ({}:{} on this node)", task.user, user.uid, user.gid),
+                              task.isolation, fmt::format("remove it, or use IDs from {}", kFirstRegularId)));
+    std::erase_if(user.groups, [&](gid_t group) { return group < kFirstRegularId && group != user.gid; });
+    return user;
+}
+
+std::string with_passwd_entry(std::string passwd, const UserAccount& account) {
+    append_account(passwd, login_name(account), account.uid,
+                   fmt::format("{}::{}:/bin/sh", account.gid, account_field(account.home, "/")));
+    return passwd;
+}
+
+std::string with_group_entries(std::string group, const UserAccount& account) {
+    auto groups = account.groups;
+    groups.push_back({account.gid, ""});
+    for (const auto& [gid, name] : groups)
+        append_account(group, account_field(name, fmt::format("group{}", gid)), gid, login_name(account));
+    return group;
+}
+
+Status grant_volume_access(const TaskConfig& task, const ProcessUser& user) {
+    for (const Mount& mount : task.mounts) {
+        if (!mount.grant_access || user.uid == 0) continue;
+        DROVER_TRY(const auto volume, Directory::open(mount.host_path));
+        DROVER_CHECK(drover::grant_volume_access(volume, {user.uid, user.gid}));
     }
-    if (::getpwnam_r(name.c_str(), &entry, buffer.data(), buffer.size(), &found) != 0 || !found) {
-        uid = parse_uint(name);
-        constexpr uint64_t kIdMax = 0xfffffffe;  // 2^32 - 1 means "leave it as it is" to the kernel
-        if (!uid || *uid > kIdMax || gid.value_or(0) > kIdMax)
-            return make_error(Code::NotFound, "user \"{}\" does not exist on this machine", user);
-        if (::getpwuid_r(static_cast<uid_t>(*uid), &entry, buffer.data(), buffer.size(), &found) != 0) found = nullptr;
-    }
-    ProcessUser out;
-    if (!found) {  // a number without a name: itself, and no groups
-        out.uid = static_cast<uid_t>(*uid);
-        out.gid = static_cast<gid_t>(gid.value_or(*uid));
-        return out;
-    }
-    out.uid = found->pw_uid;
-    out.gid = gid ? static_cast<gid_t>(*gid) : found->pw_gid;
-    int count = 64;
-    out.groups.resize(static_cast<size_t>(count));
-    if (::getgrouplist(found->pw_name, out.gid, out.groups.data(), &count) < 0) {
-        out.groups.resize(static_cast<size_t>(count));
-        if (::getgrouplist(found->pw_name, out.gid, out.groups.data(), &count) < 0) count = 0;
-    }
-    out.groups.resize(static_cast<size_t>(count));
-    return out;
+    return {};
 }
 
 }  // namespace drover::sdk

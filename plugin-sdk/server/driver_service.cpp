@@ -112,8 +112,11 @@ DriverService::Reactor* DriverService::StartTask(Context* context, const driverp
         wire::to_proto(started, response);
         return {};
     };
+    std::string volumes;
+    for (const auto& mount : request->task().mounts())
+        if (!mount.request_name().empty()) volumes += mount.host_path() + ":";
     return run_call(starts_, context, response, "StartTask", request->task().id(), std::move(handler),
-                    start->get_token());
+                    start->get_token(), volumes);
 }
 
 DriverService::Reactor* DriverService::WaitTask(Context*, const driverpb::WaitTaskRequest* request,

@@ -8,7 +8,9 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <stop_token>
+#include <string>
 
 #include "base/thread_pool.h"
 
@@ -22,22 +24,28 @@ class WorkLane {
 
     // Queues a job. Thread-safe. The WorkLane must outlive its jobs. If `skip_queue` is stopped, the job runs
     // at once and beyond the limit, so it must then return quickly.
-    void post(std::function<void()> job, const std::stop_token& skip_queue = {});
+    //
+    // Jobs with the same `resource` may hang together. They get a quarter of the limit, all such jobs get
+    // three quarters, and other jobs pass those that wait.
+    void post(std::function<void()> job, const std::stop_token& skip_queue = {},
+              const std::string& resource = "");
 
  private:
     struct Waiting {
         std::function<void()> job;
+        std::string resource;
         std::atomic<bool> taken = false;
         std::optional<std::stop_callback<std::function<void()>>> on_stop;
     };
 
-    void run(std::function<void()> job);
+    bool has_room_for(const std::string& resource) const;
+    void run(std::function<void()> job, std::string resource);
 
     ThreadPool& pool_;
     const size_t limit_;
     std::mutex mutex_;
     std::deque<std::unique_ptr<Waiting>> waiting_;
-    size_t running_ = 0;
+    std::multiset<std::string> running_;  // by resource
 };
 
 }  // namespace drover::sdk

@@ -40,6 +40,30 @@ TEST(WorkLane, RunsItsLimitAtATimeAndKeepsNoThreadForTheRest) {
     EXPECT_LE(most, 2);
 }
 
+TEST(WorkLane, HungResourcesLeaveRoomForOtherJobs) {
+    std::latch gate(1);
+    ThreadPool pool({.threads_max = 32});
+    WorkLane lane(pool, 8);
+    const auto runs = [&](const std::string& resource) {
+        const auto done = std::make_shared<std::promise<void>>();
+        auto future = done->get_future();
+        lane.post([done] { done->set_value(); }, {}, resource);
+        return future.wait_for(std::chrono::seconds(20)) == std::future_status::ready;
+    };
+    std::atomic<int> finished = 0;
+    const auto hang = [&] {
+        gate.wait();
+        ++finished;
+    };
+    for (int i = 0; i < 20; ++i) lane.post(hang, {}, "home");
+    EXPECT_TRUE(runs("data"));
+    for (int i = 0; i < 20; ++i) lane.post(hang, {}, std::to_string(i));
+    EXPECT_TRUE(runs(""));
+    gate.count_down();
+    pool.stop();
+    EXPECT_EQ(finished, 40);
+}
+
 TEST(WorkLane, KeepsTheOrder) {
     std::vector<int> order;  // needs no lock, because the lane runs one job at a time
     ThreadPool pool({.threads_max = 4});

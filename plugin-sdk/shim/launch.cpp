@@ -44,7 +44,7 @@ uint32_t number(const char* payload) {
 void child_identity(Shim& shim) {
     bool has_user = false;
     uint32_t uid = 0, gid = 0;
-    uint32_t groups[64];
+    uint32_t groups[1024];
     size_t group_count = 0;
     Tag tag;
     const char* payload;
@@ -53,7 +53,7 @@ void child_identity(Shim& shim) {
     while (shim.spec.reader.next(&tag, &payload, &bytes)) {
         if (tag == Tag::Uid) uid = number(payload), has_user = true;
         if (tag == Tag::Gid) gid = number(payload);
-        if (tag == Tag::Group && group_count < 64) groups[group_count++] = number(payload);
+        if (tag == Tag::Group && group_count < 1024) groups[group_count++] = number(payload);
     }
     if (!has_user) return;
     if (::syscall(SYS_setgroups, group_count, groups) != 0) child_fail("set groups");

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // drover-shim: the small parent of a task that outlives plugin and agent.
 //   drover-shim serve [FILE...] PADDING   forks a shim for each order on fd 3 (shim_wire.h, Order)
+//   drover-shim chdir DIR COMMAND...      runs the command in DIR; chdir-search also looks for it there
+//   drover-shim no-new-calls COMMAND...   runs the command without fchmodat2 and openat2
 //   drover-shim version
 // Started by the SDK's ShimServer. What is the same for all shims of a plugin is done once, in this server.
 // It leaves its caller at once (own session, parent 1; the FILEs, to which it writes "0", put it into the
@@ -147,6 +149,10 @@ int main(int argc, char** argv) {
         text.add("drover-shim wire ").add(kWireVersion).add("\n");
         return ::write(1, text.c_str(), text.size()) < 0;
     }
+    if (argc > 3 && std::strcmp(argv[1], "chdir") == 0) return exec_in_directory(argv[2], false, argv + 3);
+    if (argc > 3 && std::strcmp(argv[1], "chdir-search") == 0)
+        return exec_in_directory(argv[2], true, argv + 3);
+    if (argc > 2 && std::strcmp(argv[1], "no-new-calls") == 0) return exec_without_newer_calls(argv + 2);
     if (argc < 3 || std::strcmp(argv[1], "serve") != 0) {
         say("usage: drover-shim serve [FILE...] PADDING | version\n");
         return 2;

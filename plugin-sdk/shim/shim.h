@@ -119,4 +119,8 @@ int run(Shim& shim, const char* dir, bool adopting, int pidfd);
 // tree.cpp
 void kill_tree(Shim& shim);
 
+// wrappers.cpp: these return only on errors, with an exit code.
+int exec_in_directory(const char* dir, bool search_it, char** command);
+int exec_without_newer_calls(char** command);
+
 }  // namespace drover::shim

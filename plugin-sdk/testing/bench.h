@@ -146,6 +146,7 @@ const std::vector<Check>& process_checks();
 const std::vector<Check>& filesystem_checks();
 const std::vector<Check>& network_checks();
 const std::vector<Check>& cgroup_checks();
+const std::vector<Check>& isolation_checks();
 const std::vector<Check>& safety_checks();
 const std::vector<Check>& outside_checks();
 const std::vector<Check>& recovery_checks();

@@ -21,24 +21,6 @@ bool is_cgroup_v2() {
     return cgroup::mounted().version == cgroup::Version::V2;
 }
 
-bool can_use_controller(const Bench& bench, const std::string& controller) {
-    return !bench.cgroup_parent().empty() &&
-           std::ranges::count(cgroup::mounted().controllers(), controller) > 0;
-}
-
-// Reads a numeric setting from each cgroup that contains `process` but not this program.
-Result<std::set<int64_t>> cgroup_settings(const ProcessView& process, std::string_view controller,
-                                          std::string_view file) {
-    DROVER_TRY(const auto shared, ProcessView{::getpid()}.cgroups(controller));
-    DROVER_TRY(const auto dirs, process.cgroups(controller));
-    std::set<int64_t> values;
-    for (const std::string& dir : dirs)
-        if (const auto value = parse_int(trim(read_file(join_path(dir, file)).value_or("")));
-            value && std::ranges::count(shared, dir) == 0)
-            values.insert(*value);
-    return values;
-}
-
 // The protocol has no capability for limits. Drivers without isolation, like raw_exec, need not apply them.
 Verdict limit_missing(const Probe& probe, std::string_view limit) {
     if (probe.capabilities.fs_isolation == FsIsolation::None)
@@ -172,6 +154,23 @@ Verdict check_leaked_cgroups(Bench& bench) {
 }
 
 }  // namespace
+
+bool can_use_controller(const Bench& bench, const std::string& controller) {
+    return !bench.cgroup_parent().empty() &&
+           std::ranges::count(cgroup::mounted().controllers(), controller) > 0;
+}
+
+Result<std::set<int64_t>> cgroup_settings(const ProcessView& process, std::string_view controller,
+                                          std::string_view file) {
+    DROVER_TRY(const auto shared, ProcessView{::getpid()}.cgroups(controller));
+    DROVER_TRY(const auto dirs, process.cgroups(controller));
+    std::set<int64_t> values;
+    for (const std::string& dir : dirs)
+        if (const auto value = parse_int(trim(read_file(join_path(dir, file)).value_or("")));
+            value && std::ranges::count(shared, dir) == 0)
+            values.insert(*value);
+    return values;
+}
 
 const std::vector<Check>& cgroup_checks() {
     using enum CheckKind;

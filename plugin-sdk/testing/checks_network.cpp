@@ -39,33 +39,6 @@ Status mount_network_namespace(const std::string& path) {
     return status;
 }
 
-// Gives the task a group network as an agent would, runs `body`, and removes the task and the network.
-Verdict with_group_network(Bench& bench, Probe& probe, const std::function<Verdict()>& body) {
-    DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    NetworkIsolation& network = probe.task.network_isolation.emplace();
-    if (probe.capabilities.must_create_network) {
-        DROVER_TRY(const CreatedNetwork created,
-                   plugin->create_network(probe.task.alloc_id, kCheckHostname).context("CreateNetwork"));
-        network = created.network;
-    } else {
-        network.mode = NetworkMode::Group;
-        network.path = bench.dir() + "/netns-" + probe.task.alloc_id;
-        if (Status mounted = mount_network_namespace(network.path); !mounted)
-            return skipped("{}", mounted.error().message());
-    }
-    const Verdict verdict = body();
-    Status removed = bench.forget(probe.task.id);
-    if (probe.capabilities.must_create_network) {
-        DROVER_TRY(plugin, bench.plugin());
-        if (Status destroyed = plugin->destroy_network(probe.task.alloc_id, network); !destroyed)
-            removed = std::move(destroyed).context("DestroyNetwork");
-    } else {
-        ::umount2(network.path.c_str(), MNT_DETACH);
-    }
-    if (verdict.outcome != Outcome::Fail) DROVER_CHECK(std::move(removed));
-    return verdict;
-}
-
 Verdict check_group_network(Bench& bench) {
     DROVER_TRY(Probe probe, Probe::create(bench));
     if (!joins_group_networks(probe)) return skipped("the network mode \"group\" is not declared");
@@ -126,6 +99,32 @@ Verdict check_dns(Bench& bench) {
 }
 
 }  // namespace
+
+Verdict with_group_network(Bench& bench, Probe& probe, const std::function<Verdict()>& body) {
+    DROVER_TRY(PluginProcess * plugin, bench.plugin());
+    NetworkIsolation& network = probe.task.network_isolation.emplace();
+    if (probe.capabilities.must_create_network) {
+        DROVER_TRY(const CreatedNetwork created,
+                   plugin->create_network(probe.task.alloc_id, kCheckHostname).context("CreateNetwork"));
+        network = created.network;
+    } else {
+        network.mode = NetworkMode::Group;
+        network.path = bench.dir() + "/netns-" + probe.task.alloc_id;
+        if (Status mounted = mount_network_namespace(network.path); !mounted)
+            return skipped("{}", mounted.error().message());
+    }
+    const Verdict verdict = body();
+    Status removed = bench.forget(probe.task.id);
+    if (probe.capabilities.must_create_network) {
+        DROVER_TRY(plugin, bench.plugin());
+        if (Status destroyed = plugin->destroy_network(probe.task.alloc_id, network); !destroyed)
+            removed = std::move(destroyed).context("DestroyNetwork");
+    } else {
+        ::umount2(network.path.c_str(), MNT_DETACH);
+    }
+    if (verdict.outcome != Outcome::Fail) DROVER_CHECK(std::move(removed));
+    return verdict;
+}
 
 const std::vector<Check>& network_checks() {
     using enum CheckKind;

@@ -25,6 +25,7 @@ class Probe {
     // Returns the task's processes. The last is the innermost one: the workload, below any launcher or init.
     std::vector<ProcessView> processes() const;
     bool has_own_root() const;
+    bool was_rejected() const { return rejected_; }
 
     TaskConfig task;
     Capabilities capabilities;
@@ -38,5 +39,13 @@ class Probe {
     pid_t reported_pid_ = 0;
     bool rejected_ = false;  // StartTask returned an error
 };
+
+// Gives the task a group network as an agent would, runs `body`, and removes the task and the network.
+Verdict with_group_network(Bench& bench, Probe& probe, const std::function<Verdict()>& body);
+
+bool can_use_controller(const Bench& bench, const std::string& controller);
+// Reads a numeric setting from each cgroup that contains `process` but not this program.
+Result<std::set<int64_t>> cgroup_settings(const ProcessView& process, std::string_view controller,
+                                          std::string_view file);
 
 }  // namespace drover::sdk::testing

@@ -18,9 +18,10 @@ constexpr int kLaunchFailuresMax = 3;  // of one after the other: then the rest 
 
 std::vector<Check> all_checks() {
     std::vector<Check> out;
-    for (const auto* table : {&launch_checks(), &driver_checks(), &task_checks(), &process_checks(),
-                              &filesystem_checks(), &network_checks(), &cgroup_checks(), &safety_checks(),
-                              &outside_checks(), &recovery_checks(), &device_checks(), &claim_checks()})
+    for (const auto* table :
+         {&launch_checks(), &driver_checks(), &task_checks(), &process_checks(), &filesystem_checks(),
+          &network_checks(), &cgroup_checks(), &isolation_checks(), &safety_checks(), &outside_checks(),
+          &recovery_checks(), &device_checks(), &claim_checks()})
         out.insert(out.end(), table->begin(), table->end());
     return out;
 }

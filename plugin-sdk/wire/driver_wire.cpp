@@ -149,6 +149,7 @@ void to_proto(const Capabilities& in, driverpb::DriverCapabilities* out) {
     out->set_disable_log_collection(in.disable_log_collection);
     out->set_dynamic_workload_users(in.dynamic_workload_users);
     out->set_self_contained(in.self_contained);
+    out->set_host_users(in.host_users);
     for (const auto& key : in.prefetch_keys) out->add_prefetch_keys(key);
     out->set_isolation(static_cast<driverpb::IsolationLevel>(in.isolation));
 }
@@ -165,6 +166,7 @@ Capabilities from_proto(const driverpb::DriverCapabilities& in) {
     out.disable_log_collection = in.disable_log_collection();
     out.dynamic_workload_users = in.dynamic_workload_users();
     out.self_contained = in.self_contained();
+    out.host_users = in.host_users();
     out.prefetch_keys.assign(in.prefetch_keys().begin(), in.prefetch_keys().end());
     out.isolation = isolation_from_proto(in.isolation());
     return out;
@@ -289,6 +291,7 @@ void to_proto(const TaskConfig& in, driverpb::TaskConfig* out) {
     out->mutable_cdi_devices()->Assign(in.cdi_devices.begin(), in.cdi_devices.end());
     out->set_isolation(static_cast<driverpb::IsolationLevel>(in.isolation));
     out->set_scratch_dir(in.scratch_dir);
+    if (in.account) to_proto(*in.account, out->mutable_account());
     to_proto(in.resources, out->mutable_resources());
     for (const Mount& mount : in.mounts) {
         driverpb::Mount* to = out->add_mounts();
@@ -298,6 +301,7 @@ void to_proto(const TaskConfig& in, driverpb::TaskConfig* out) {
         to->set_propagation_mode(mount.propagation_mode);
         to->set_selinux_label(mount.selinux_label);
         to->set_request_name(mount.request_name);
+        to->set_grant_access(mount.grant_access);
     }
     for (const DeviceNode& device : in.devices) {
         driverpb::Device* to = out->add_devices();
@@ -335,10 +339,12 @@ TaskConfig from_proto(const driverpb::TaskConfig& in) {
     out.cdi_devices.assign(in.cdi_devices().begin(), in.cdi_devices().end());
     out.isolation = isolation_from_proto(in.isolation());
     out.scratch_dir = in.scratch_dir();
+    if (in.has_account()) out.account = from_proto(in.account());
     out.resources = from_proto(in.resources());
     for (const driverpb::Mount& mount : in.mounts()) {
-        out.mounts.push_back({mount.task_path(), mount.host_path(), mount.readonly(), mount.propagation_mode(),
-                              mount.selinux_label(), mount.request_name()});
+        out.mounts.push_back({mount.task_path(), mount.host_path(), mount.readonly(),
+                              mount.propagation_mode(), mount.selinux_label(), mount.request_name(),
+                              mount.grant_access()});
     }
     for (const driverpb::Device& device : in.devices())
         out.devices.push_back({device.task_path(), device.host_path(), device.cgroup_permissions()});

@@ -50,6 +50,8 @@ Resources from_proto(const driverpb::Resources& in);
 void to_proto(const NetworkIsolation& in, driverpb::NetworkIsolationSpec* out);
 NetworkIsolation from_proto(const driverpb::NetworkIsolationSpec& in);
 
+void to_proto(const UserAccount& in, driverpb::UserAccount* out);
+UserAccount from_proto(const driverpb::UserAccount& in);
 void to_proto(const TaskConfig& in, driverpb::TaskConfig* out);
 TaskConfig from_proto(const driverpb::TaskConfig& in);
 

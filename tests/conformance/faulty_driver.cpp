@@ -33,6 +33,7 @@ class FaultyDriver final : public sdk::Driver {
     sdk::Capabilities capabilities() const override {
         sdk::Capabilities claimed = exec_.capabilities();
         claimed.exec = false;
+        if (has("joins_no_network")) claimed.network_modes.clear();
         claimed.dynamic_workload_users = true;
         claimed.must_create_network = has("recreates_network");
         return claimed;
@@ -119,6 +120,9 @@ class FaultyDriver final : public sdk::Driver {
         task.user = has("drops_user") ? "" : replace_all(task.user, "nomad-", "");
         if (has("rejects_user") && !task.user.empty())
             return Error(Code::InvalidArgument, "user is not supported");
+        if (has("ignores_level")) task.isolation = Isolation::Privileged;
+        if (has("adds_system_group") && task.account)
+            task.account = {.uid = task.account->uid, .gid = 6, .mapped = true};
         if (has("drops_environment")) task.env.clear();
         if (has("splits_variables"))
             for (auto& [key, value] : task.env) value = value.substr(0, value.find(' '));
@@ -136,6 +140,12 @@ class FaultyDriver final : public sdk::Driver {
         if (has("drops_mounts")) task.mounts.clear();
         if (has("inverts_read_only"))
             for (sdk::Mount& mount : task.mounts) mount.read_only = !mount.read_only;
+        if (has("drops_scratch_dir")) task.scratch_dir.clear();
+        if (has("adds_device")) task.devices.push_back({"/dev/kmsg", "/dev/kmsg", "rw"});
+        if (has("exposes_data_dir")) {
+            sdk::Mount& mount = task.mounts.emplace_back();
+            mount.task_path = mount.host_path = task.alloc_dir.substr(0, task.alloc_dir.rfind('/'));
+        }
         if (has("drops_devices")) task.devices.clear();
         if (has("denies_devices"))
             for (sdk::DeviceNode& node : task.devices) node.cgroup_permissions = "m";

@@ -65,7 +65,8 @@ TEST_P(GoodPlugin, PassesEveryCheck) {
                                            "device/claim", "device/failure"},
                                 [&](const char* prefix) { return result.name.starts_with(prefix); });
         if (optional && result.outcome == Outcome::Skip) continue;
-        const bool needs_process = result.name.starts_with("runtime/") || result.name == "leaks/cgroups";
+        const bool needs_process = result.name.starts_with("runtime/") ||
+                                   result.name.starts_with("isolation/") || result.name == "leaks/cgroups";
         EXPECT_EQ(result.outcome, needs_process ? Outcome::Skip : Outcome::Pass)
             << result.name << ": " << result.detail;
     }
@@ -287,6 +288,14 @@ const RuntimeCase kProcessCases[] = {
     {"runtime/dns", "drops_dns", "/etc/resolv.conf"},
     {"runtime/memory-max", "drops_memory_max", "600 MiB, found 272 MiB"},
     {"runtime/cores", "drops_limits", "does not apply cpuset_cpus"},
+    {"isolation/privileges", "adds_system_group", "at baseline"},
+    {"isolation/root-user", "ignores_level", "found UID 0"},
+    {"isolation/paths", "exposes_data_dir", "host-file readable"},
+    {"isolation/devices", "adds_device", "can open /dev/kmsg"},
+    {"isolation/resources", "drops_limits", "expected a memory limit"},
+    {"isolation/network", "drops_network", "expected the given network"},
+    {"isolation/network", "joins_no_network", "treat this driver as baseline"},
+    {"isolation/writes", "drops_scratch_dir", "found them elsewhere"},
     {"safety/crash-during-start", "needs_its_memory", "after a crash in StartTask"},
     {"safety/stop-during-start", "abandons_stopped_start", "after a stop during StartTask"},
     {"safety/kill-at-timeout", "never_kills", "found the task running"},

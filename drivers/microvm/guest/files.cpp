@@ -11,8 +11,6 @@
 namespace drover::microvm::guest {
 namespace {
 
-constexpr char kTemporary[] = ".drover-incoming";
-
 struct Incoming {
     FileInfo info;
     std::string path, link_target;
@@ -83,6 +81,7 @@ bool end_file() {
     if (!S_ISDIR(info.mode) && ::renameat(incoming.parent, kTemporary, incoming.parent, incoming.name()) != 0)
         return false;
     ::close(incoming.parent);
+    note_received(incoming.path);
     return true;
 }
 
@@ -92,6 +91,7 @@ void remove_file(const std::string& path) {
     const char* name = path.c_str() + path.rfind('/') + 1;
     if (::unlinkat(parent, name, 0) != 0) ::unlinkat(parent, name, AT_REMOVEDIR);
     ::close(parent);
+    note_removed(path);
 }
 
 }  // namespace

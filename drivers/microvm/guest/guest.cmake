@@ -6,6 +6,7 @@ add_executable(drover-microvm-init
   ${CMAKE_CURRENT_LIST_DIR}/init.cpp
   ${CMAKE_CURRENT_LIST_DIR}/network.cpp
   ${CMAKE_CURRENT_LIST_DIR}/process.cpp
+  ${CMAKE_CURRENT_LIST_DIR}/results.cpp
   ${CMAKE_CURRENT_LIST_DIR}/sessions.cpp
 )
 target_compile_features(drover-microvm-init PRIVATE cxx_std_20)

@@ -11,6 +11,8 @@
 
 namespace drover::microvm::guest {
 
+inline constexpr char kTemporary[] = ".drover-incoming";  // a file that the host is sending
+
 // Returns "what: <the text of errno>".
 std::string errno_text(const std::string& what);
 // Reports a failed setup to the host, or to the console if there is no channel yet, and ends the VM.
@@ -21,6 +23,9 @@ inline void require(bool succeeded, const char* what) {
 
 // Queues a frame for the host.
 void send(Message type, uint32_t session, std::string_view payload = {});
+
+// Blocks until the queue is empty.
+void drain();
 
 // boot.cpp
 std::string read_text(const std::string& path);  // empty on errors
@@ -39,6 +44,11 @@ void add_route(const RouteInfo& route);
 // files.cpp: handles FileBegin, FileData, FileEnd and Remove. Returns an error message, or an empty string.
 std::string receive_file(const Frame& frame);
 
+// results.cpp
+void note_received(const std::string& path);
+void note_removed(const std::string& path);  // by the host
+void return_files();                         // sends what else has changed in /alloc/data
+
 // The settings that the task shares with `exec` commands.
 struct ProcessSettings {
     std::vector<std::string> env;
@@ -55,6 +65,7 @@ struct Process {
 enum class Input { None, Pipe, Terminal };
 
 // process.cpp
+void add_accounts(std::string_view payload);
 Process spawn(const std::vector<std::string>& command, const ProcessSettings& settings, Input input);
 
 // Runs the task and the `exec` commands, and copies their input and output.

@@ -80,6 +80,8 @@ void dispatch(const Frame& frame, Sessions& sessions) {
         case Message::WorkDir:
             sessions.settings.work_dir = frame.payload;
             return make_dirs(sessions.settings.work_dir);
+        case Message::Account:
+            return add_accounts(frame.payload);
         case Message::Bind:
             return bind_mount(frame.payload);
         case Message::FileBegin:
@@ -134,9 +136,14 @@ void fail(const std::string& reason) {
         ::reboot(RB_AUTOBOOT);
     }
     send(Message::Exit, 0, pack(ExitInfo{.exit_code = kExitVmFailed}, reason));
+    drain();
+    for (;;) ::pause();
+}
+
+void drain() {
     ::fcntl(channel, F_SETFL, 0);
     flush();
-    for (;;) ::pause();
+    ::fcntl(channel, F_SETFL, O_NONBLOCK);
 }
 
 void send(Message type, uint32_t session, std::string_view payload) {

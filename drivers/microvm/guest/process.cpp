@@ -134,6 +134,21 @@ std::string become(const std::vector<std::string>& command, const ProcessSetting
 
 }  // namespace
 
+void add_accounts(std::string_view payload) {
+    const Fields parts = split_at(std::string(payload), '\0');
+    const auto known = read_accounts(parts[0].c_str());
+    const std::string before = read_text(parts[0]);
+    std::string text = before.empty() || before.ends_with('\n') ? "" : "\n";
+    for (const std::string& line : split_at(parts.back(), '\n')) {
+        const auto has_its_id = [&](const Fields& account) { return account[2] == split_at(line, ':')[2]; };
+        if (!line.empty() && std::ranges::none_of(known, has_its_id)) text += line + "\n";
+    }
+    const int file = ::open(parts[0].c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+    // The task's own read-only file may be mounted there.
+    [[maybe_unused]] const ssize_t written = ::write(file, text.data(), text.size());
+    ::close(file);
+}
+
 Process spawn(const std::vector<std::string>& command, const ProcessSettings& settings, Input input) {
     Process process;
     process.exit_code = kExitCannotRun;

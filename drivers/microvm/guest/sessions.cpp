@@ -145,6 +145,7 @@ void Sessions::pump() {
             ended.push_back(id);
     }
     for (const uint32_t id : ended) {
+        if (id == 0) return_files();
         send(Message::Exit, id, pack(*sessions_[id].exit));
         remove(id);
     }

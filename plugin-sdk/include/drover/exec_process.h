@@ -24,7 +24,8 @@ struct ProcessUser {
     std::vector<gid_t> groups;  // supplementary; empty drops all
 };
 
-// A name or "uid" or "uid:gid"; with all the groups the machine's user database has for it. NotFound naming the user.
+// A name or "uid" or "uid:gid"; with all the groups the machine's user database has for it. NotFound naming
+// the user. Also takes a dynamic user, "nomad-UID". For a task, prefer task_user() in drover/users.h.
 Result<ProcessUser> find_user(const std::string& user);
 
 // What to run. Nothing goes through a shell, the environment is exactly `env`, no descriptor but 0, 1, 2 is passed on.

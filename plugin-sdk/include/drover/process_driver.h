@@ -96,6 +96,8 @@ class ProcessDriver : public Driver {
     Result<std::string> memory_file(const TaskConfig& config, std::string_view name) const;
     // <parent>/<name of the task directory, with 8 digits of the allocation>; empty: no cgroups.
     std::string task_cgroup(const std::string& task_id) const;
+    // Returns the path of the shim, a static program in the state directory.
+    Result<std::string> shim_path();
 
  private:
     struct Task {

@@ -86,6 +86,8 @@ struct Capabilities {
     // The strictest level that start_task() enforces when TaskConfig::isolation asks for it. The driver gets
     // no task of a stricter namespace. See docs/reference/plugin-protocol.md for what each level demands.
     Isolation isolation = Isolation::Privileged;
+    // With FsIsolation::Image: a task's user is an account of the host, and the default is 65534.
+    bool host_users = false;
     friend bool operator==(const Capabilities&, const Capabilities&) = default;
 };
 
@@ -163,6 +165,8 @@ struct Mount {
     std::string propagation_mode;  // "" "private" "host-to-task" "bidirectional"
     std::string selinux_label;
     std::string request_name;
+    // Set if the agent created the volume, but does not know the image's user. See grant_volume_access().
+    bool grant_access = false;
     friend bool operator==(const Mount&, const Mount&) = default;
 };
 struct DeviceNode {
@@ -189,6 +193,22 @@ struct DnsConfig {
     std::vector<std::string> searches;
     std::vector<std::string> options;
     friend bool operator==(const DnsConfig&, const DnsConfig&) = default;
+};
+
+// A user, as the node's user database (NSS) describes it. Names and home are empty for unknown IDs.
+struct UserAccount {
+    struct Group {
+        uint32_t gid = 0;
+        std::string name;
+        friend bool operator==(const Group&, const Group&) = default;
+    };
+    uint32_t uid = 0;
+    uint32_t gid = 0;
+    std::string name = {};
+    std::string home = {};
+    std::vector<Group> groups = {};  // includes the primary group if the user has a name
+    bool mapped = false;             // an operator assigned this user, so its IDs may be below 1000
+    friend bool operator==(const UserAccount&, const UserAccount&) = default;
 };
 
 struct TaskConfig {
@@ -220,6 +240,8 @@ struct TaskConfig {
     // At Isolation::Restricted, an existing directory of root's for everything else that the task can write,
     // such as writable layers. It counts against the disk size, and the allocation's tasks share it.
     std::string scratch_dir = {};
+    // The record for `user`. Absent for the default user, for an image's own users, and under Nomad.
+    std::optional<UserAccount> account = {};
 
     std::string task_dir() const { return alloc_dir + "/" + name; }          // holds local, secrets, private, tmp
     std::string shared_alloc_dir() const { return alloc_dir + "/alloc"; }    // holds data, logs, tmp

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Looks up a container's user in its image's /etc/passwd and /etc/group.
 #pragma once
+#include "drivers/bundle/account_files.h"
 #include "drover/exec_process.h"
 
 namespace drover::drivers::oci {
@@ -11,8 +12,7 @@ struct ImageUser {
 };
 
 // `user` is "USER[:GROUP]", with names or numbers; empty means root. Numbers need not be listed in the image.
-// Symlinks are resolved inside `root`.
-Result<ImageUser> find_image_user(const std::string& root, const std::string& user,
+Result<ImageUser> find_image_user(const AccountFiles& files, const std::string& user,
                                   const std::vector<std::string>& group_add);
 
 }  // namespace drover::drivers::oci

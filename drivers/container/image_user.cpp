@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/oci/image_user.h"
+#include "drivers/container/image_user.h"
 
 #include <algorithm>
 
@@ -8,8 +8,6 @@
 
 namespace drover::drivers::oci {
 namespace {
-
-constexpr uint64_t kAccountFileBytesMax = 4 << 20;
 
 // A line of /etc/passwd or /etc/group.
 struct Account {
@@ -25,12 +23,8 @@ std::optional<uint32_t> account_id(std::string_view text) {
     return static_cast<uint32_t>(*id);
 }
 
-Result<std::vector<Account>> read_accounts(const std::string& root, const std::string& path) {
+std::vector<Account> parse_accounts(const std::string& text) {
     std::vector<Account> accounts;
-    const auto file = find_in_view(path, {{"/", root}});
-    if (!file && file.error().code() == Code::NotFound) return accounts;
-    if (!file) return Error(file.error()).context("the image's " + path);
-    DROVER_TRY(const std::string text, file->read(kAccountFileBytesMax).context("the image's " + path));
     for (const std::string& line : split(text, '\n')) {
         auto fields = split(trim(line), ':');
         fields.resize(6);
@@ -54,10 +48,9 @@ Result<Account> find_account(const std::vector<Account>& accounts, const std::st
 
 }  // namespace
 
-Result<ImageUser> find_image_user(const std::string& root, const std::string& user,
+Result<ImageUser> find_image_user(const AccountFiles& files, const std::string& user,
                                   const std::vector<std::string>& group_add) {
-    DROVER_TRY(const auto users, read_accounts(root, "/etc/passwd"));
-    DROVER_TRY(const auto groups, read_accounts(root, "/etc/group"));
+    const auto users = parse_accounts(files.passwd), groups = parse_accounts(files.group);
     const std::string name = user.substr(0, user.find(':'));
     const std::string group = user.substr(std::min(user.size(), name.size() + 1));
     DROVER_TRY(const Account account,

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/bundle/container_driver.h"
+#include "drover/container.h"
+#include "drover/serve.h"
+
+namespace drover::sdk {
+namespace {
+
+class CommandDriver final : public drivers::oci::ContainerDriver {
+ public:
+    explicit CommandDriver(const ContainerPlugin& plugin) : plugin_(plugin) {}
+
+    std::string name() const override { return plugin_.name; }
+    std::string version() const override { return plugin_.version; }
+
+ private:
+    HclSpec command_schema() const override { return plugin_.task_schema; }
+
+    Result<std::vector<std::string>> command_line(const TaskConfig& task,
+                                                  const std::vector<drivers::ViewEntry>& view,
+                                                  drivers::oci::Bundle& bundle) override {
+        DROVER_TRY(auto words, plugin_.command(task));
+        if (words.empty()) return Error(Code::InvalidArgument, "the driver returned no command");
+        DROVER_TRY(words[0], drivers::oci::find_in_container(words[0], task, view, bundle));
+        return words;
+    }
+
+    const ContainerPlugin& plugin_;
+};
+
+}  // namespace
+
+int serve_container_driver(int argc, char** argv, const ContainerPlugin& plugin) {
+    return detail::run_main(
+        [&] { return serve_driver(argc, argv, std::make_unique<CommandDriver>(plugin)); });
+}
+
+}  // namespace drover::sdk

@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+cmake_minimum_required(VERSION 3.25)
+project(sandbox_driver LANGUAGES CXX)
+
+find_package(DroverPluginSDK REQUIRED COMPONENTS Container)
+
+add_executable(drover-driver-sandbox sandbox_driver.cpp)
+target_link_libraries(drover-driver-sandbox PRIVATE Drover::Container)
