@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The agent's parts, each a target of its own (drover_agent_<part>), in the order they use one another.
-foreach(part IN ITEMS common store logs allocdir host devices link redaction integrations/common integrations/consul
+foreach(part IN ITEMS common probe store logs allocdir host devices link redaction integrations/common integrations/consul
     integrations/vault services templates artifacts storage/volumes storage/csi network task alloc metrics remote)
   add_subdirectory(${part})
 endforeach()
@@ -22,5 +22,6 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     node_metadata.cpp
     node_service.cpp
     restore_reporter.cpp
+    task_config_check.cpp
 )
 drover_test(NAME agent_node_service PCH FULL SRCS node_service_test.cpp DEPS agent)

@@ -2,6 +2,7 @@
 #include "agent/agent.h"
 
 #include "agent/agent_impl.h"
+#include "agent/task_config_check.h"
 
 namespace drover::agent {
 namespace {
@@ -38,6 +39,10 @@ Status ClientAgent::Impl::start() {
     node->set_secret_id(identity_.secret_id);
     metadata_->set_static(*node);
     metadata_->apply(*node);
+    volume_monitor_ = std::make_unique<VolumeMonitor>(io_, prober_, client_.state_dir(), *node, [this] {
+        change_node([this](model::Node& own) { volume_monitor_->apply(own); });
+    });
+    volume_monitor_->apply(*node);
     node_ = std::move(node);
     start_threads();
     protector_ = std::make_unique<MemoryProtector>(io_, *pool_, client_.cgroup_parent());
@@ -89,7 +94,9 @@ Status ClientAgent::Impl::start() {
                       .region = options_.config->region(),
                       .boot_id = boot_id_,
                       .logd_binary = options_.libexec_dir + "/drover-logd",
-                      .device_claims = device_claims_.get()});
+                      .device_claims = device_claims_.get(),
+                      .prober = &prober_,
+                      .volume_monitor = volume_monitor_.get()});
     registry_ = std::make_unique<AllocRegistry>(*runner_deps_, collect_rules(client_),
                                                 [this](std::unique_ptr<model::Allocation> update) {
                                                     metrics_->reported(*update);
@@ -103,6 +110,8 @@ Status ClientAgent::Impl::start() {
         with_data_root({client_.state_dir(), client_.alloc_dir()}, *options_.config), client_.alloc_dir(),
         *registry_, [this] { change_node([this](model::Node& own) { disks_->apply(own); }); });
     make_link();
+    volumes_->restore(boot_id_);
+    volume_monitor_->start();
     device_claims_->load(store_->take_device_claims(), known);
     make_service();
     task_events_ = host_->on_task_event([this](const auto& event) { registry_->driver_event(event); });
@@ -141,6 +150,9 @@ Status ClientAgent::Impl::start_host() {
     host.bundled_plugin_dir = options_.bundled_plugin_dir;
     host.plugin_dir = external_plugin_dir(options_.config->plugin_dir(), options_.data_dir);
     host.blocks = options_.plugins;
+    host.check_tasks = [this](const auto& driver, const auto& schema) {
+        return check_task_configs(*registry_, driver, schema);
+    };
     host.driver_allowlist = list_option(client_, "driver.allowlist");
     host.driver_denylist = denied_drivers(client_);
     host.cgroup_parent = client_.cgroup_parent();
@@ -192,8 +204,7 @@ void ClientAgent::Impl::make_link() {
     };
     callbacks.known = [this] { services_->table->renew(); };
     callbacks.silent = [this](int64_t ns) { registry_->servers_silent(ns); };
-    volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_);
-    volumes_->restore(boot_id_);
+    volumes_ = std::make_shared<HostVolumes>(io_, *volume_monitor_, cluster_, identity_, client_);
     callbacks.volumes_wait = [this] { volumes_->sync(); };
     restores_ = std::make_unique<RestoreReporter>(io_, *pool_, cluster_, identity_, *registry_, *volumes_,
                                                   callbacks.known);
@@ -241,6 +252,7 @@ void ClientAgent::Impl::make_service() {
         return {{"client", client_stats(identity_.node_id, *link_, registry_->all().size())}};
     };
     sources.devices = devices_.get();
+    sources.volumes = volume_monitor_.get();
     sources.metrics = metrics_.get();
     sources.plugins = host_.get();
     sources.checks = &services_->results;
@@ -273,6 +285,8 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
         integrations_->apply(node);
         csi_->plugins.apply(node);
         disks_->apply(node);
+        volume_monitor_->set_static(node);
+        volume_monitor_->apply(node);
     });
 }
 
@@ -283,6 +297,8 @@ void ClientAgent::Impl::look_around_later() {
     gc_timer_.async_wait([this](const boost::system::error_code& ec) {
         if (ec) return;
         run_on(*pool_, [this] { registry_->collect_by_rules(); });
+        // Servers do not announce the deletion of a registered volume.
+        if (!volume_monitor_->dynamic_volumes().empty()) volumes_->sync();
         if (auto seen = *node(); fingerprint::refresh(*options_.config, seen))
             change_node([this](model::Node& node) { fingerprint::refresh(*options_.config, node); });
         look_around_later();

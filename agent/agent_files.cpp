@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "agent/common/client_config.h"
+#include "agent/probe/volume_probe.h"
 #include "base/files.h"
 #include "base/hidden_paths.h"
 #include "base/log.h"
@@ -31,6 +32,23 @@ void collect_strings(const model::MapValue& block, std::string_view key, std::ve
     }
 }
 
+// Adds a directory that may be on a file server, whose outage must not block the agent or unrelated tasks.
+void add_storage_directory(const std::string& dir, const std::string& state_dir,
+                           std::vector<std::string>& paths) {
+    std::error_code error;
+    const std::string absolute = std::filesystem::absolute(dir, error).lexically_normal();
+    if (error) return;
+    const auto add = [&](const std::string& path) {
+        if (std::ranges::count(paths, path) == 0) paths.push_back(path);
+    };
+    const auto resolved = resolve_if_responsive(absolute);
+    if (!resolved || !is_system_directory(*resolved))
+        add(resolved.value_or(absolute) + std::string(kResolvedDirectory));
+    if (resolved) return;
+    for (const auto& earlier : read_hidden_paths(state_dir).value_or(std::vector<std::string>()))
+        if (earlier.ends_with(kResolvedDirectory)) add(earlier);
+}
+
 }  // namespace
 
 std::vector<std::string> with_data_root(std::vector<std::string> paths,
@@ -48,11 +66,10 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
     const auto& server = config.server();
     auto paths = with_data_root(std::move(config_paths), config);
     // /etc/drover.d is always hidden: it holds keys even if -config names only one file in it.
-    paths.insert(paths.end(),
-                 {"/etc/drover.d", data_dir, data_dir + "/server", server.data_dir(), client.state_dir(),
-                  client.alloc_dir(), client.alloc_mounts_dir(), client.host_volumes_dir(), config.log_file(),
-                  config.tls().key_file(), server.log().key_file(), server.backup().directory(),
-                  server.backup().passphrase_file(), server.backup().vault_token_file()});
+    paths.insert(paths.end(), {"/etc/drover.d", data_dir, data_dir + "/server", server.data_dir(),
+                               client.state_dir(), client.alloc_dir(), client.alloc_mounts_dir(),
+                               config.log_file(), config.tls().key_file(), server.log().key_file(),
+                               server.backup().passphrase_file(), server.backup().vault_token_file()});
     for (const auto& consul : config.consul()) paths.push_back(consul.key_file());
     for (const auto& vault : config.vault()) paths.push_back(vault.key_file());
     for (const auto& sink : config.audit().sink()) paths.push_back(sink.path());
@@ -68,7 +85,10 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
         const auto absolute = std::filesystem::absolute(path, error);
         if (error) return Error::from_errno("resolve " + path, error.value());
         path = absolute;
+        if (path.ends_with(kResolvedDirectory)) path.pop_back();
     }
+    for (const auto& dir : {client.host_volumes_dir(), server.backup().directory()})
+        if (!dir.empty()) add_storage_directory(dir, task_state_dir(client), paths);
     return write_hidden_paths(task_state_dir(client), paths);
 }
 

@@ -125,6 +125,8 @@ class ClientAgent::Impl {
     std::unique_ptr<AllocRunner::Deps> runner_deps_;
     std::unique_ptr<AllocRegistry> registry_;
     std::unique_ptr<Prefetcher> prefetcher_;
+    Prober prober_;
+    std::unique_ptr<VolumeMonitor> volume_monitor_;
     std::shared_ptr<HostVolumes> volumes_;
     std::unique_ptr<RestoreReporter> restores_;
     std::unique_ptr<NodeCredentials> credentials_;

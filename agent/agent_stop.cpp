@@ -35,6 +35,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     work_.reset();
     io_.stop();
     for (auto& thread : threads_) thread.join();
+    prober_.stop();
     artifacts_.reset();
     csi_.reset();
     if (pool_) pool_->join();

@@ -18,6 +18,7 @@
 #include "agent/remote/upload.h"
 #include "agent/services/check_results.h"
 #include "agent/storage/volumes/disk.h"
+#include "agent/storage/volumes/volume_monitor.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "model/volumes.h"
@@ -168,10 +169,11 @@ Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_logs(const ports
                }));
     if (known == Known::Unknown)
         return make_error(Code::InvalidArgument, "unknown task name {:?}", request.task);
-    if (known == Known::NotStarted) {
-        return make_error(Code::NotFound, "task {:?} not started yet. No logs available", request.task);
-    }
     const auto name = fmt::format("{}.{}", request.task, request.type);
+    // A launcher may have written why it failed.
+    if (known == Known::NotStarted)
+        if (const auto file = found->dir().stat("alloc/logs/" + name + ".0"); !file || file->size() == 0)
+            return make_error(Code::NotFound, "task {:?} not started yet. No logs available", request.task);
     // No file: nothing was written yet, or nothing ever will be.
     if (!found->dir().stat("alloc/logs/" + name)) {
         const auto disabled = ask_runner<bool>(found, [task = request.task](AllocRunner& alloc, auto answer) {
@@ -257,6 +259,10 @@ Status NodeService::update_metadata(const model::NodeMetaRequest& request) {
 
 Status NodeService::clear_device_fault(const std::string& device_id) {
     return sources_.devices->clear_fault(device_id);
+}
+
+Status NodeService::accept_volume(const std::string& volume) {
+    return sources_.volumes->accept(volume);
 }
 
 Result<std::string> NodeService::identity_claims_json() {

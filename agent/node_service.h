@@ -17,6 +17,7 @@ namespace drover::agent {
 class AllocNetworks;
 class CheckResults;
 class DeviceManager;
+class VolumeMonitor;
 class NodeCredentials;
 class NodeMetadata;
 class NodeMetrics;
@@ -35,6 +36,7 @@ class NodeService : public ports::NodePort {
         double core_mhz = 0;
         std::function<std::map<std::string, std::map<std::string, std::string>>()> stats;
         const DeviceManager* devices = nullptr;
+        VolumeMonitor* volumes = nullptr;
         const CheckResults* checks = nullptr;
         NodeMetrics* metrics = nullptr;
         PluginHost* plugins = nullptr;
@@ -48,6 +50,7 @@ class NodeService : public ports::NodePort {
     model::NodeMetaResponse metadata() const override;
     Status update_metadata(const model::NodeMetaRequest& request) override;
     Status clear_device_fault(const std::string& device_id) override;
+    Status accept_volume(const std::string& volume) override;
     Result<std::string> identity_claims_json() override;
     Status renew_identity() override;
     bool has_alloc(const std::string& alloc_id) const override;

@@ -4,7 +4,9 @@
 #include "agent/common/plugin_calls.h"
 #include "agent/task/hooks/adoption_hook.h"
 #include "agent/task/hooks/device_claim_hook.h"
+#include "agent/task/hooks/host_volumes_hook.h"
 #include "agent/task/hooks/log_output_hook.h"
+#include "agent/task/hooks/user_hook.h"
 #include "agent/task/shared_cores.h"
 #include "agent/task/start_limiter.h"
 #include "agent/task/task_reaper.h"
@@ -26,6 +28,7 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
     const TaskSources sources{credentials, agent.consuls, agent.vaults};
     const ConnectDeps connect{agent.pool, agent.services, agent.tokens, agent.consuls, agent.node};
     return {
+        {.name = "user", .make = inject(make_user_hook, agent.prober), .awaits = "the node's user database"},
         {.name = "env", .run = env_hook, .again_to_recover = true},
         {.name = "validate", .run = validate_hook, .failure = HookFailure::Validation},
         {.name = "adoption", .make = inject(make_adoption_hook, std::ref(agent.end_pool))},
@@ -38,7 +41,6 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
         {.name = "resources", .run = resources_hook, .again_to_recover = true},
         {.name = "network", .run = network_hook, .again_to_recover = true},
         {.name = "volumes", .run = volumes_hook, .again_to_recover = true},
-        {.name = "made_volumes", .run = made_volumes_hook},
         {.name = "devices", .run = inject(devices_hook, agent.reserve)},
         {.name = "dispatch_payload", .run = dispatch_payload_hook},
         {.name = "csi_plugin",
@@ -63,6 +65,9 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
          .make = inject(make_templates_hook, sources, agent.boot_id),
          .awaits = "the task's templates"},
         {.name = "logs", .run = inject(logs_hook, std::ref(agent.logs)), .awaits = "the log collector"},
+        {.name = "host_volumes",
+         .make = inject(make_host_volumes_hook, agent.volume_monitor),
+         .awaits = "the task's host volumes"},
         {.name = "log_output",
          .make = inject(make_log_output_hook, std::ref(agent.pool), agent.node, agent.logd_binary),
          .awaits = "the volume of logs.output"},

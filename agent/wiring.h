@@ -9,6 +9,8 @@
 namespace drover::agent {
 
 class DeviceClaims;
+class Prober;
+class VolumeMonitor;
 
 // All members are required. The referenced objects must outlive the runners.
 struct AgentComponents {
@@ -33,8 +35,10 @@ struct AgentComponents {
     DeviceFault device_fault;
     const agentconfig::Client& client;
     std::string region, boot_id;
-    std::string logd_binary = {};           // needed only for tasks with `logs.output`
-    DeviceClaims* device_claims = nullptr;  // without it, devices are neither prepared nor released
+    std::string logd_binary = {};             // needed only for tasks with `logs.output`
+    DeviceClaims* device_claims = nullptr;    // without it, devices are neither prepared nor released
+    Prober* prober = nullptr;                 // without it, users are looked up in this process
+    VolumeMonitor* volume_monitor = nullptr;  // without it, host volumes are neither checked nor prepared
 };
 
 // Builds the dependencies of the allocation runners. The result must be destroyed before `agent.io`.

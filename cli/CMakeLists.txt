@@ -16,7 +16,6 @@ drover_room(NAME cli PCH FULL
     alloc/alloc_port_forward.cpp
     alloc/alloc_status.cpp
     alloc/alloc_verbs.cpp
-    framework/exec_terminal.cpp
     alloc/frames.cpp
     alloc/gang_commands.cpp
     cluster/enrollment_commands.cpp
@@ -25,7 +24,9 @@ drover_room(NAME cli PCH FULL
     framework/complete.cpp
     framework/completion_scripts.cpp
     framework/error_text.cpp
+    framework/exec_terminal.cpp
     framework/flags.cpp
+    framework/follow.cpp
     framework/man_pages.cpp
     framework/namespace_hint.cpp
     framework/node_lookup.cpp
@@ -61,9 +62,9 @@ drover_room(NAME cli PCH FULL
     node/image_commands.cpp
     node/node_access_commands.cpp
     node/node_config.cpp
-    node/node_device_commands.cpp
     node/node_meta_commands.cpp
     node/node_pool_commands.cpp
+    node/node_repair_commands.cpp
     node/node_shutdown.cpp
     node/node_status.cpp
     node/node_verbs.cpp
@@ -82,7 +83,6 @@ drover_room(NAME cli PCH FULL
     operator/snapshot_commands.cpp
     operator/tls_commands.cpp
     output/diff_text.cpp
-    framework/follow.cpp
     output/format.cpp
     output/go_template.cpp
     output/hardware_text.cpp

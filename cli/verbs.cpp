@@ -54,7 +54,7 @@ std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
 std::vector<Command> node_config_commands();
-std::vector<Command> node_device_commands();
+std::vector<Command> node_repair_commands();
 std::vector<Command> node_meta_commands();
 std::vector<Command> node_pool_commands();
 std::vector<Command> node_shutdown_commands();
@@ -133,7 +133,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     node_access_commands,
     node_commands,
     node_config_commands,
-    node_device_commands,
+    node_repair_commands,
     node_meta_commands,
     node_pool_commands,
     node_shutdown_commands,
@@ -192,6 +192,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"namespace", "Manages namespaces"},
     {"node", "Inspects and drains nodes", true},
     {"node device", "Manages a node's devices"},
+    {"node volume", "Manages a node's host volumes"},
     {"node identity", "Manages signed node identities"},
     {"node intro", "Creates introduction tokens for new clients"},
     {"node meta", "Reads and changes node metadata"},

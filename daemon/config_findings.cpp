@@ -6,6 +6,7 @@
 
 #include "agent/integrations/consul/client.h"
 #include "agent/integrations/vault/client.h"
+#include "agent/probe/volume_probe.h"
 #include "base/files.h"
 #include "base/search_path.h"
 #include "daemon/address_template.h"
@@ -85,8 +86,9 @@ void check_client_role(ConfigFindings& findings, AgentConfig& config) {
     const auto& name = config.client().network_interface();
     if (!name.empty() && !is_address_template(name) && ::if_nametoindex(name.c_str()) == 0)
         add_host_warning(findings, fmt::format("client.network_interface {:?} does not exist", name));
+    const auto probed = agent::probe_static_volumes(config.client(), agent::kQuickProbeNs);
     for (const auto& volume : config.client().host_volume())
-        if (!path_exists(volume.path()))
+        if (const auto& found = probed.at(volume.path()); !found && found.error().code() == Code::NotFound)
             add_host_warning(findings, fmt::format("the path {:?} of host_volume {:?} does not exist",
                                                    volume.path(), volume.name()));
 }

@@ -5,9 +5,9 @@
 #include <unistd.h>
 
 #include <filesystem>
-#include <map>
 
 #include "agent/common/client_config.h"
+#include "agent/probe/volume_probe.h"
 #include "base/clock.h"
 #include "base/fd.h"
 #include "base/sys/logd_wire.h"
@@ -28,40 +28,10 @@ agentconfig::Client client_with_directories(const agentconfig::AgentConfig& conf
     return client;
 }
 
-struct MountUnit {
-    std::string name;
-    bool active = false;
-};
-
-// Returns the mounts at or above `path`, outermost first, that exist or that systemd wants.
-std::vector<MountUnit> mounts_of(const std::string& path) {
-    std::vector<std::string> command{"show", "--property=Id,ActiveState,WantedBy,RequiredBy", "--"};
-    std::error_code unreadable;
-    auto dir = std::filesystem::weakly_canonical(path, unreadable);
-    if (unreadable) dir = path;
-    for (; dir.has_relative_path(); dir = dir.parent_path()) command.insert(command.begin() + 3, dir);
-    std::vector<MountUnit> mounts;
-    if (command.size() == 3) return mounts;
-    // An unprivileged server cannot ask on a host without D-Bus, and must start all the same.
-    const auto output = systemd::systemctl(command, kSystemctlNs).value_or("");
-    std::map<std::string, std::string> unit;
-    for (const auto& line : split(output + "\n", '\n')) {
-        if (const size_t equals = line.find('='); equals != std::string::npos) {
-            unit[line.substr(0, equals)] = line.substr(equals + 1);
-            continue;
-        }
-        const bool active = unit["ActiveState"] == "active";
-        if (unit["Id"].ends_with(".mount") &&
-            (active || !unit["WantedBy"].empty() || !unit["RequiredBy"].empty()))
-            mounts.push_back({unit["Id"], active});
-        unit.clear();
-    }
-    return mounts;
-}
-
 Status await_mounts(const std::string& path, std::set<std::string>& units) {
     if (!path.starts_with('/')) return {};
-    for (const auto& mount : mounts_of(path)) {
+    for (const auto& mount :
+         systemd::mounts_of(agent::resolve_if_responsive(path).value_or(path), kSystemctlNs)) {
         if (!mount.active) {
             systemd::notify("STATUS=Waiting for " + mount.name);
             DROVER_CHECK(systemd::systemctl({"start", "--no-ask-password", "--", mount.name}, kSystemctlNs)
@@ -71,6 +41,15 @@ Status await_mounts(const std::string& path, std::set<std::string>& units) {
         units.insert(mount.name);
     }
     return {};
+}
+
+// Asks for the volumes' mounts without waiting, since a volume must not delay the agent.
+void request_volume_mounts(const agentconfig::Client& client, std::set<std::string>& units) {
+    for (const auto& [path, volume] : agent::probe_static_volumes(client, agent::kQuickProbeNs))
+        for (const auto& mount : systemd::mounts_of(volume ? volume->real_path : path, kSystemctlNs))
+            if (units.insert(mount.name).second && !mount.active)
+                static_cast<void>(systemd::systemctl(
+                    {"start", "--no-block", "--no-ask-password", "--", mount.name}, kSystemctlNs));
 }
 
 // Only orders the units: a dependency would stop all tasks when one volume is unmounted.
@@ -113,7 +92,7 @@ bool may_have_tasks(const agentconfig::AgentConfig& config) {
     return false;
 }
 
-Result<std::vector<std::string>> prepare_under_systemd(agentconfig::AgentConfig& config) {
+Result<std::vector<std::string>> prepare_under_systemd(const agentconfig::AgentConfig& config) {
     std::vector<std::string> warnings;
     if (!systemd::runs_as_unit() || !path_exists(kTasksUnitDir)) return warnings;
     std::set<std::string> mounts;
@@ -122,14 +101,7 @@ Result<std::vector<std::string>> prepare_under_systemd(agentconfig::AgentConfig&
                                     client.alloc_dir(), client.host_volumes_dir()})
         DROVER_CHECK(await_mounts(dir, mounts));
     if (!client.enabled() || ::geteuid() != 0) return warnings;
-    auto& volumes = *config.mutable_client()->mutable_host_volume();
-    for (auto volume = volumes.begin(); volume != volumes.end();) {
-        const auto mounted = await_mounts(volume->path(), mounts);
-        if (!mounted)
-            warnings.push_back(fmt::format("host volume {:?} is not offered until the agent restarts: {}",
-                                           volume->name(), mounted.error().message()));
-        volume = mounted ? volume + 1 : volumes.erase(volume);
-    }
+    request_volume_mounts(client, mounts);
     for (const auto& done : {stop_tasks_before(mounts), record_for_purge(client_with_directories(config))})
         if (!done) warnings.push_back(done.error().message());
     return warnings;

@@ -19,9 +19,9 @@ std::string default_cgroup_parent();
 // Returns true if a client has run since the boot, and has not stopped its tasks.
 bool may_have_tasks(const agentconfig::AgentConfig& config);
 
-// Prepares an agent that runs under systemd. Waits for the mounts that its directories and host volumes are
-// on, orders the unit's stop before theirs, and records what a purge must remove. A host volume that cannot
-// be mounted is removed from `config`. Returns warnings for the log.
-Result<std::vector<std::string>> prepare_under_systemd(agentconfig::AgentConfig& config);
+// Prepares an agent that runs under systemd. Waits for the mounts that its directories are on, requests
+// those of its host volumes, orders the unit's stop before theirs, and records what a purge must remove.
+// Returns warnings for the log.
+Result<std::vector<std::string>> prepare_under_systemd(const agentconfig::AgentConfig& config);
 
 }  // namespace drover::daemon

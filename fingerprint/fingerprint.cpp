@@ -53,16 +53,12 @@ void apply_reserved(const Input& input, model::Node& node) {
     out->mutable_networks()->set_reserved_host_ports(reserved.reserved_ports());
 }
 
-Status apply_volumes(const Input& input, model::Node& node) {
+void apply_volumes(const Input& input, model::Node& node) {
     for (const auto& volume : input.config.client().host_volume()) {
-        if (!path_exists(volume.path()))
-            return make_error(Code::InvalidArgument, "client: host_volume \"{}\": path \"{}\" does not exist",
-                              volume.name(), volume.path());
         auto& info = (*node.mutable_host_volumes())[volume.name()];
         info.set_path(volume.path());
         info.set_read_only(volume.read_only());
     }
-    return {};
 }
 
 void apply_config(const Input& input, model::Node& node) {
@@ -140,7 +136,7 @@ Result<std::shared_ptr<const model::Node>> node_from(const agentconfig::AgentCon
     apply_reserved(input, *node);
     DROVER_CHECK(run_detectors(input, *node));
     apply_config(input, *node);
-    DROVER_CHECK(apply_volumes(input, *node));
+    apply_volumes(input, *node);
     node->set_computed_class(computed_class(*node));
     return std::shared_ptr<const model::Node>(std::move(node));
 }

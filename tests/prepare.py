@@ -12,7 +12,7 @@ sys.path[:0] = [os.path.join(HERE, folder) for folder in ("support", "interop", 
 import build  # noqa: E402
 import driver_guest  # noqa: E402
 import guest  # noqa: E402
-from host_image import BASE, FULL  # noqa: E402
+from host_image import BASE, FULL, NFS  # noqa: E402
 from require import BUILD  # noqa: E402
 
 GO_PROGRAMS = {  # Maps each program's file name in BUILD/go to its package directory under tests/.
@@ -48,8 +48,8 @@ def build_driver_guest() -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("image", nargs="?", choices=(BASE.name, FULL.name), default=BASE.name,
-                        help=f"{FULL.name} also builds the larger image that the host-long tests need")
-    images = [BASE, FULL] if parser.parse_args().image == FULL.name else [BASE]
+                        help=f"{FULL.name} also builds the larger images that the host-long tests need")
+    images = [BASE, FULL, NFS] if parser.parse_args().image == FULL.name else [BASE]
     with ThreadPoolExecutor() as pool:  # an image build uses only one core
         builds = [pool.submit(image.build) for image in images]
         build_go_programs()

@@ -43,7 +43,7 @@ AMBIENT = re.compile(r"(?<!runtime\.)(?<!runtime_\.)\b(unix_now|mono_now|new_uui
 # Modules that work as root where tasks can write. They reach files through Directory (lib/base/directory.h).
 CONFINED = ("agent/alloc/", "agent/allocdir/", "agent/artifacts/", "agent/logs/follow", "agent/node_service",
             "agent/remote/", "agent/task/", "agent/templates/", "agent/storage/volumes/disk",
-            "agent/storage/volumes/volume_access",
+            "lib/base/volume_access",
             "drivers/common/alloc_", "drivers/common/command_path", "drivers/common/mount_targets",
             "drivers/container/container_",
             "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/bundle/bundle.",

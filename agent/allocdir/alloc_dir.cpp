@@ -2,8 +2,6 @@
 #include "agent/allocdir/alloc_dir.h"
 
 #include <fcntl.h>
-#include <grp.h>
-#include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -231,45 +229,6 @@ Result<UniqueFd> AllocDir::open(const std::string& path) const {
     auto file = entry.open(O_RDONLY);
     if (!file) return open_error(path, file.error());
     return file;
-}
-
-Result<Owner> lookup_owner(const std::string& user) {
-    const auto colon = user.find(':');
-    const std::string name = user.substr(0, colon);
-    Owner owner;
-    if (const auto number = parse_uint(name); number && *number <= 0xfffffffeu) {
-        owner.uid = static_cast<uid_t>(*number);
-        owner.gid = static_cast<gid_t>(*number);
-        passwd entry{};
-        passwd* found = nullptr;
-        std::string buffer(16384, '\0');
-        if (::getpwuid_r(owner.uid, &entry, buffer.data(), buffer.size(), &found) == 0 && found != nullptr) {
-            owner.gid = found->pw_gid;
-        }
-    } else {
-        passwd entry{};
-        passwd* found = nullptr;
-        std::string buffer(16384, '\0');
-        if (::getpwnam_r(name.c_str(), &entry, buffer.data(), buffer.size(), &found) != 0 ||
-            found == nullptr) {
-            return make_error(Code::InvalidArgument, "unknown user {:?}", name);
-        }
-        owner = {found->pw_uid, found->pw_gid};
-    }
-    if (colon == std::string::npos) return owner;
-    const std::string group = user.substr(colon + 1);
-    if (const auto number = parse_uint(group); number && *number <= 0xfffffffeu) {
-        owner.gid = static_cast<gid_t>(*number);
-        return owner;
-    }
-    struct group entry {};
-    struct group* found = nullptr;
-    std::string buffer(65536, '\0');
-    if (::getgrnam_r(group.c_str(), &entry, buffer.data(), buffer.size(), &found) != 0 || found == nullptr) {
-        return make_error(Code::InvalidArgument, "unknown group {:?}", group);
-    }
-    owner.gid = found->gr_gid;
-    return owner;
 }
 
 std::string file_mode_text(mode_t mode) {

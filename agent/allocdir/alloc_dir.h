@@ -83,9 +83,6 @@ class AllocDir {
     std::string root_, path_, id_, mounts_root_;
 };
 
-// A user by name or number ("nobody", "1000", "1000:1000"); InvalidArgument when unknown.
-Result<Owner> lookup_owner(const std::string& user);
-
 // Go's FileMode text: "-rw-r--r--", "dtrwxrwxrwx".
 std::string file_mode_text(mode_t mode);
 

@@ -212,11 +212,5 @@ TEST(FileModeText, IsGos) {
     EXPECT_EQ(file_mode_text(S_IFIFO | 0600), "prw-------");
 }
 
-TEST(LookupOwner, KnowsNamesAndNumbers) {
-    EXPECT_EQ(lookup_owner("root")->uid, 0u);
-    EXPECT_EQ(lookup_owner("4242:4243")->gid, 4243u);
-    EXPECT_FALSE(lookup_owner("no-such-user-here"));
-}
-
 }  // namespace
 }  // namespace drover::agent

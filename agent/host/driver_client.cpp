@@ -13,6 +13,7 @@
 #include "model/image_tasks.h"
 #include "model/isolation.h"
 #include "plugin-sdk/process/crash_format.h"
+#include "plugin-sdk/values/enforceable.h"
 
 namespace drover::agent {
 
@@ -163,7 +164,7 @@ void DriverClient::set_fingerprint(const sdk::Fingerprint& fingerprint) {
         status.attributes.erase(model::isolation_attribute(name_));
         if (status.detected && last_ && last_->capabilities.isolation != Isolation::Privileged)
             status.attributes[model::isolation_attribute(name_)] =
-                isolation_name(last_->capabilities.isolation);
+                isolation_name(sdk::enforceable_isolation(last_->capabilities));
     });
 }
 

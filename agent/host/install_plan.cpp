@@ -81,6 +81,8 @@ Result<InstallOutcome> plan_install(const PluginDirectory& directory, const Inst
                    .context("the file is not a working plugin"));
     if (probed.type == "driver") DROVER_CHECK(check_driver_enabled(options, probed.name));
 
+    if (probed.task_schema && options.check_tasks)
+        DROVER_CHECK(options.check_tasks(probed.name, *probed.task_schema));
     auto known = std::move(running);
     for (const auto& pin : list_pins(directory.path())) {
         if (!path_exists(pin.file) || provided_by(known, file_name_of(pin.file))) continue;

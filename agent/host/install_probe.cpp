@@ -132,8 +132,12 @@ Result<ProbedPlugin> probe_plugin(const std::string& file, const std::vector<std
     DROVER_CHECK(negotiate_api_version(info));
     DROVER_TRY(auto schema, session.call<std::optional<ConfigSchema>>(
                                 [](PluginRpc& rpc, auto done) { rpc.config_schema(std::move(done)); }));
-    return ProbedPlugin{info.name, info.type == sdk::PluginType::Driver ? "driver" : "device", info.version,
-                        std::move(schema)};
+    if (info.type != sdk::PluginType::Driver)
+        return ProbedPlugin{info.name, "device", info.version, std::move(schema)};
+    const auto task_schema = session.call<ConfigSchema>(
+        [](PluginRpc& rpc, auto done) { rpc.task_config_schema(std::move(done)); });
+    return ProbedPlugin{info.name, "driver", info.version, std::move(schema),
+                        task_schema ? std::optional(*task_schema) : std::nullopt};
 }
 
 }  // namespace drover::agent

@@ -13,7 +13,8 @@ namespace drover::agent {
 
 struct ProbedPlugin {
     std::string name, type, version;
-    std::optional<ConfigSchema> schema;  // absent if the plugin takes no configuration
+    std::optional<ConfigSchema> schema;            // absent if the plugin takes no configuration
+    std::optional<ConfigSchema> task_schema = {};  // of a driver that tells it before it is configured
 };
 
 // Blocks. Uses `scratch_dir` for the plugin's files. The plugin's process ends with the call or the caller.

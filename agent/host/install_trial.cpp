@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "base/clock.h"
+#include "model/isolation.h"
 
 namespace drover::agent {
 namespace {
@@ -70,6 +71,22 @@ Status launch_and_watch(const InstallTrial& trial, bool was_usable) {
     }
 }
 
+Isolation enforced_level(const GuardedDriver* driver) {
+    if (!driver) return Isolation::Privileged;
+    auto status = driver->status();
+    return parse_isolation(status.attributes[model::isolation_attribute(status.name)])
+        .value_or(Isolation::Privileged);
+}
+
+Status check_level_is_kept(GuardedDriver* driver, Isolation before) {
+    const Isolation now = enforced_level(driver);
+    if (!driver || now >= before || driver->trial_progress().recovered == 0) return {};
+    return make_error(Code::FailedPrecondition,
+                      "the new plugin lowers the driver's isolation level from {} to {}, so isolated tasks "
+                      "could not restart; drain the node first",
+                      isolation_name(before), isolation_name(now));
+}
+
 void describe_started(const InstallTrial& trial, InstallOutcome& outcome) {
     if (!trial.driver) {
         outcome.problem = trial.supervisor.status().reason;
@@ -89,9 +106,11 @@ Status run_install_trial(const InstallTrial& trial, InstallOutcome& outcome) {
     const bool was_usable = trial.driver
                                 ? trial.driver->status().healthy
                                 : before.settled && trial.supervisor.status().state == PluginState::Healthy;
+    const Isolation level = enforced_level(trial.driver);
     if (trial.driver) trial.driver->begin_trial();
     Status result = trial.directory.replace(trial.staged_file, outcome.pin);
     if (result) result = launch_and_watch(trial, was_usable);
+    if (result) result = check_level_is_kept(trial.driver, level);
     if (result) result = trial.directory.commit(outcome.pin);
     if (result) {
         describe_started(trial, outcome);

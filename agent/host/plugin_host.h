@@ -36,6 +36,7 @@ namespace drover::agent {
 class PluginDirectory;
 struct InstallOutcome;
 struct InstallRequest;
+class ConfigSchema;
 
 struct PluginHostOptions {
     std::string state_dir;  // the client's, absolute; plugins' records are under <state_dir>/plugins
@@ -45,6 +46,8 @@ struct PluginHostOptions {
     std::vector<PluginBlock> blocks;
     std::vector<std::string> driver_allowlist;  // driver names; empty: all
     std::vector<std::string> driver_denylist;
+    // Fails if a new version of a driver would reject the node's tasks. May block.
+    std::function<Status(const std::string& driver, const ConfigSchema&)> check_tasks;
     std::string cgroup_parent = "drover";  // plugins live in <cgroup_parent>/plugins/<name>; empty: not moved
     uint32_t client_min_port = 14000;      // handed to plugins in SetConfig
     uint32_t client_max_port = 14512;

@@ -34,6 +34,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     hooks/devices_hook.cpp
     hooks/dispatch_payload_hook.cpp
     hooks/env_hook.cpp
+    hooks/host_volumes_hook.cpp
     hooks/identity_hook.cpp
     hooks/isolation_hook.cpp
     hooks/log_output_hook.cpp
@@ -47,6 +48,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     hooks/task_sources.cpp
     hooks/templates_hook.cpp
     hooks/tokens_hook.cpp
+    hooks/user_hook.cpp
     hooks/validate_hook.cpp
     hooks/volumes_hook.cpp
     leftover_store.cpp
@@ -65,8 +67,9 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     task_recover.cpp
     task_runner.cpp
     task_scope.cpp
-    task_stop.cpp
+    task_start_failure.cpp
     task_stats.cpp
+    task_stop.cpp
     task_waits.cpp
     task_warning.cpp
 )

@@ -132,6 +132,13 @@ void TaskRunner::perform(const task_action::Abandon& action) {
     });
 }
 
+// A forced stop does not wait for a start, and the driver may not have known the task when it was destroyed.
+void TaskRunner::reap_late_start(const std::string& task_id) const {
+    run_on(deps_.end_pool, [reaper = deps_.reaper.get(), driver = task_->driver(), task_id] {
+        reaper->abandon(driver, task_id, "it started after a forced stop");
+    });
+}
+
 void TaskRunner::finish_destroy() {
     failpoint("after_destroy");
     recover_deaths_ = 0;

@@ -176,6 +176,10 @@ bool TaskMachine::retry_failed_call() {
         force_end("the driver's plugin is not running");
         return true;
     }
+    if (record_.phase() == client::STARTING && may_abandon()) {  // the driver cannot cancel the start
+        force_end("");
+        return true;
+    }
     const bool listing = record_.phase() == client::SETUP && !setup_running_ && problem_;
     if (!listing && !destroy_due_ && link_ != Link::Unreachable) return false;
     retries_ = std::min(retries_ + 1, 64);

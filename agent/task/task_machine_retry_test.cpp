@@ -138,6 +138,21 @@ TEST(TaskRetry, AForcedStopAbandonsTheTask) {
     EXPECT_EQ(life.last(), "the task may still run: away");
 }
 
+TEST(TaskRetry, AForcedStopEndsAStartThatTheDriverCannotCancel) {
+    for (const bool agent_restarts : {false, true}) {
+        Life life;
+        life.step(GateOpened{});
+        life.step(SetupDone{});
+        life.step(Kill{});
+        if (agent_restarts) life.restart();
+        EXPECT_EQ(life.step(TimerFired{}).find("destroy"), std::string::npos);
+        life.step(AllowAbandon{});
+        EXPECT_EQ(life.step(TimerFired{}), "persist EXITED, report, destroy");
+        EXPECT_EQ(life.step(DestroyFailed{"blocked"}), "abandon");
+        EXPECT_EQ(life.step(Destroyed{}), "persist DEAD, report");
+    }
+}
+
 TEST(TaskRetry, AForcedStopEndsATaskWhosePluginNeverReturns) {
     Life life;
     life.run();

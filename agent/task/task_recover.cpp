@@ -5,6 +5,7 @@
 #include "agent/integrations/common/tokens.h"
 #include "agent/task/adopted.h"
 #include "agent/task/hooks/adoption_hook.h"
+#include "agent/task/hooks/user_hook.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shutdown_times.h"
 #include "agent/task/start_environment.h"
@@ -71,6 +72,7 @@ void TaskRunner::perform(const task_action::RecoverTask& action) {
 // What the hooks made before the start, once more.
 std::shared_ptr<TaskContext> TaskRunner::context_of_running(sdk::Capabilities capabilities) const {
     auto context = std::make_shared<TaskContext>(make_context(std::move(capabilities)));
+    restore_users(*this, *context);
     for (const auto& hook : deps_.hooks) {
         if (!hook.again_to_recover) continue;
         if (auto status = hook.run(*context); !status)

@@ -324,13 +324,16 @@ void TaskRunner::perform(const task_action::StartTask& action) {
     connect_tries_ = 0;
     if (const auto& given = config_.resources.linux_resources; given.cpuset_cpus.empty())
         confined_to_ = given.shared_cpus;
-    (*found)->start_task(config_, on_strand([](TaskRunner& self, Result<sdk::StartedTask> result) {
+    (*found)->start_task(config_,
+                         on_strand([id = action.task_id](TaskRunner& self, Result<sdk::StartedTask> result) {
+                             if (self.record().phase() != client::STARTING || self.record().task_id() != id) {
+                                 if (result) self.reap_late_start(id);
+                                 return;
+                             }
                              if (!result) {
                                  const auto& error = result.error();
                                  if (outcome_unknown(error)) return self.input(task_event::StartUnknown{});
-                                 const bool down = plugin_down(error);
-                                 return self.input(task_event::StartFailed{
-                                     error.message(), down ? Retry::Yes : error.retry(), !down});
+                                 return self.start_failed(error);
                              }
                              task_event::Started started;
                              started.handle.set_driver(self.task_->driver());

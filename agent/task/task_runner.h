@@ -185,6 +185,8 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void destroy_refused(const Error& error, sdk::Capabilities capabilities);
     void destroy_failed(const Error& error, task_event::DestroyFailed::Cause cause);
     void finish_destroy();
+    void start_failed(const Error& error);
+    void reap_late_start(const std::string& task_id) const;
     void update_reaper();
     void when_connected(std::function<void()> then);
     void send_warning(const std::string& signal, bool to_all, std::function<void(const Status&)> done);

@@ -322,16 +322,28 @@ void apply_node_meta(const ExchangePtr& exchange) {
     at_node(exchange, update, body.node_id());
 }
 
+void reply_to_repair(const ExchangePtr& on, const Status& status) {
+    if (status) return on->reply_empty();
+    if (status.error().code() == Code::FailedPrecondition) return on->fail(400, status.error().message());
+    fail_client(on, status.error());
+}
+
 void clear_device_fault(const ExchangePtr& exchange) {
     model::DeviceClearRequest body;
     if (!read_body(exchange, body)) return;
     const auto clear = [id = body.device_id()](const ExchangePtr& on, ports::NodePort& node) {
-        const auto status = node.clear_device_fault(id);
-        if (status) return on->reply_empty();
-        if (status.error().code() == Code::FailedPrecondition) return on->fail(400, status.error().message());
-        fail_client(on, status.error());
+        reply_to_repair(on, node.clear_device_fault(id));
     };
     at_node(exchange, clear, body.node_id());
+}
+
+void accept_volume(const ExchangePtr& exchange) {
+    model::VolumeAcceptRequest body;
+    if (!read_body(exchange, body)) return;
+    const auto accept = [volume = body.volume()](const ExchangePtr& on, ports::NodePort& node) {
+        reply_to_repair(on, node.accept_volume(volume));
+    };
+    at_node(exchange, accept, body.node_id());
 }
 
 void collect_all(const ExchangePtr& exchange) {
@@ -443,6 +455,7 @@ constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/metadata", read_node_meta, "node:read"},
     {"PUT", "/v1/client/metadata", apply_node_meta, "node:write"},
     {"PUT", "/v1/client/device/clear", clear_device_fault, "node:write"},
+    {"PUT", "/v1/client/volume/accept", accept_volume, "node:write"},
     {"GET", "/v1/client/images", list_images, "node:read"},
     {"DELETE", "/v1/client/images", remove_image, "node:write"},
     {"GET", "/v1/client/images/pull", pull_image, "node:write"},

@@ -181,6 +181,7 @@ class FakeNode final : public ports::NodePort {
     model::NodeMetaResponse metadata() const override { return {}; }
     Status update_metadata(const model::NodeMetaRequest&) override { return {}; }
     Status clear_device_fault(const std::string&) override { return {}; }
+    Status accept_volume(const std::string&) override { return {}; }
     Status renew_identity() override { return {}; }
     std::string node_id() const override { return id; }
     bool has_alloc(const std::string& alloc_id) const override { return alloc_id == alloc; }

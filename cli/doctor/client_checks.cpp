@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks what a client needs from the host: its node settings, cgroups and CNI.
+#include "agent/common/client_config.h"
 #include "agent/network/cni.h"
+#include "agent/storage/volumes/volume_states.h"
+#include "base/files.h"
 #include "cgroup/controllers.h"
 #include "cli/doctor/bridge_checks.h"
 #include "cli/doctor/plugin_probe.h"
@@ -19,6 +22,38 @@ void check_node(const Host& host, Report& report) {
     if (node) return;
     if (host.lacks_permission(node.error())) return report.needs_root("config", node.error().message());
     report.problem(Severity::Error, "config", node.error().message(), "Adapt the client block to this host.");
+}
+
+void check_volumes(const Host& host, Report& report) {
+    auto client = host.config.client();
+    agent::complete_directories(client, host.config.data_dir());
+    auto states = agent::load_volume_states(client.state_dir()).value_or(agent::VolumeStates());
+    for (const auto& [id, state] : states) {
+        if (state.is_static) continue;
+        auto& dynamic = *client.add_host_volume();
+        dynamic.set_name(id);
+        dynamic.set_path(state.path);
+    }
+    const auto probed = agent::probe_static_volumes(client, agent::kProbeNs);
+    const auto node_id = read_file(client.state_dir() + "/client-id").value_or("NODE");
+    for (const auto& volume : client.host_volume()) {
+        const auto& found = probed.at(volume.path());
+        auto& state = states[volume.name()];
+        if (!agent::is_same_path(state.path, volume.path())) state = {volume.path(), true};
+        if (!found && host.lacks_permission(found.error()))
+            report.needs_root("volumes", found.error().message());
+        else if (const auto fault = agent::judge_volume(volume.name(), state, found, node_id); !fault.empty())
+            report.problem(Severity::Warning, "volumes",
+                           fmt::format("{:?} is unavailable: {}", volume.name(), fault),
+                           "Check its disk or file server. The node offers it again by itself.");
+        else if (state.is_static && !volume.read_only() && found->allows_suid_or_devices &&
+                 !found->has_automounts)
+            report.note("volumes",
+                        fmt::format("{:?} is on {}. If people log in here, mount it with nosuid,nodev",
+                                    volume.name(), found->file_system));
+        else
+            report.ok("volumes", fmt::format("{:?} is on {}", volume.name(), found->file_system));
+    }
 }
 
 std::string controller_fix() {
@@ -98,6 +133,7 @@ void check_client(const Host& host, Report& report) {
     if (const auto missing = fingerprint::missing_for_restricted(); host.root && !missing.empty())
         report.note("isolation", "level restricted needs " + missing);
     check_node(host, report);
+    check_volumes(host, report);
     check_cni(host, report);
     const auto probe = probe_plugins(host);
     if (!probe)

@@ -11,6 +11,7 @@
 #include "cli/plugin/plugin_verbs.h"
 #include "model/resources.h"
 #include "model/status.h"
+#include "model/volumes.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -137,7 +138,6 @@ void NodeView::show_basics() {
 }
 
 void NodeView::show_volumes_and_networks() {
-    if (!verbose_) return;
     auto show = [this](std::string_view name, Row head, const std::map<std::string, Row>& sorted) {
         if (sorted.empty()) return;
         std::vector<Row> rows = {std::move(head)};
@@ -145,7 +145,13 @@ void NodeView::show_volumes_and_networks() {
         title(name);
         in_.io.line(table(rows));
     };
-    std::map<std::string, Row> volumes, networks;
+    std::map<std::string, Row> unavailable, volumes, networks;
+    for (const auto& [name, info] : node_.host_volumes())
+        if (const auto fault = model::volume_fault(node_, info.id().empty() ? name : info.id());
+            !fault.empty())
+            unavailable[name] = {name, fault};
+    show("Unavailable Host Volumes", {"Name", "Reason"}, unavailable);
+    if (!verbose_) return;
     for (const auto& [name, info] : node_.host_volumes())
         volumes[name] = {name, true_or_false(info.read_only()), info.path()};
     for (const auto& [name, info] : node_.host_networks())

@@ -257,6 +257,9 @@ int volume_status(Invocation& in) {
         !got)
         return fail(in, "Error querying volume: {}", got.error());
     if (wants_data(in)) return print_data(in, model::json::encode(volume));
+    if (model::Node node; volume.error().empty() &&
+                          client->get_message("/v1/node/" + api::escape_segment(volume.node_id()), node))
+        volume.set_error(model::volume_fault(node, volume.id()));
     in.io.line(volume_text(volume, id_length(in)));
     if (in.on("short")) return kExitOk;
     in.io.line("\n" + in.io.bold("Allocations"));

@@ -10,6 +10,7 @@
 #include "agent/host/discover.h"
 #include "agent/host/plugin_host.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/user_hook.h"
 #include "base/clock.h"
 #include "base/subprocess.h"
 #include "drivers/common/check_protocol.h"
@@ -120,7 +121,7 @@ class StartChecker {
             .client = &config_.client(),
             .network = sdk::NetworkIsolation()};
         context.capabilities.self_contained = true;  // or resources_hook would create a cgroup
-        DROVER_CHECK(agent::env_hook(context));
+        DROVER_CHECK(agent::resolve_users(context));
         context.config.id = "check";
         if (!task.runs_here) {
             context.config.name = "task";  // a name from a snapshot is not safe in a path

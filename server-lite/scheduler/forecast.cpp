@@ -389,9 +389,11 @@ class Forecaster {
             if (failures.empty() || exceeds_quota(on_empty_nodes.eval) ||
                 waits_for_quota_alone(on_empty_nodes.eval))
                 return;
-            // The release of a CSI volume's claims is not simulated.
+            // Neither the release of a CSI volume's claims nor the return of a host volume is simulated.
             for (const auto& [group, metric] : failures)
-                if (metric.constraint_filtered().contains(std::string(kNoCsiVolumes))) return;
+                if (metric.constraint_filtered().contains(std::string(kNoCsiVolumes)) ||
+                    metric.dimension_exhausted().contains(std::string(kVolumeFault)))
+                    return;
         }
         out_.set_outcome(model::Forecast::NEVER_FITS);
         if (const auto need = describe_oversize(state_, job_, *groups_.front()); !need.empty())

@@ -5,6 +5,7 @@
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/forecast.h"
 #include "server-lite/scheduler/rollout.h"
+#include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/job_health.h"
@@ -116,6 +117,10 @@ QueueReason queue_reason(const model::Evaluation& eval, const model::Forecast& f
     const auto quota = quota_forecast(eval);
     if (quota.outcome() != model::Forecast::UNKNOWN && forecast.outcome() != model::Forecast::NEVER_FITS)
         return {quota.outcome() == model::Forecast::QUOTA ? "quota" : "never-fits", quota.description()};
+    for (const auto& [group, metric] : eval.failed_tg_allocs())
+        if (forecast.outcome() == model::Forecast::UNKNOWN &&
+            metric.dimension_exhausted().contains(std::string(kVolumeFault)))
+            return {"capacity", "waiting for a host volume that is unavailable"};
     switch (forecast.outcome()) {
         case model::Forecast::NEVER_FITS:
             return {"never-fits", forecast.description()};

@@ -190,6 +190,7 @@ Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUs
     if (!v.volumes.empty() && !(updated && csi_plugin_down(*column.node, *updated->alloc)))
         if (VolumeMatch::Mismatch mismatch; !v.volumes.on(*column.node, usage, &mismatch))
             return {mismatch.reason};
+    if (v.volumes.has_volumes() && !updated && v.volumes.fault_on(*column.node)) return {kVolumeFault};
     if (column.disk_pressure && !updated && !relieves_disk(column.available, *column.usage, usage, v.need))
         return {"disk nearly full"};
     if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};

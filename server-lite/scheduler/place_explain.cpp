@@ -222,6 +222,8 @@ void Placer::explain(const PlaceRequest& request, model::AllocationMetric& metri
         if (VolumeMatch::Mismatch mismatch;
             is_filter(s.lacks) && !v.volumes.on(node, *column.usage, &mismatch))
             lacking.instead(mismatch.what, mismatch.problem, node);
+        if (const auto fault = v.volumes.fault_on(node); fault && s.lacks == kVolumeFault)
+            return lacking.instead(fault->what, fault->problem, node);
         if (is_filter(s.lacks) || explain_reservation(v, column, lacking)) return;
         explain_room(v, column, lacking);
         if (s.lacks == kNoNumaNode && ++examined[s.lacks] <= kExaminedMax)

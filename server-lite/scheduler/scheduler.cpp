@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "model/endings.h"
+#include "model/isolation.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
@@ -15,6 +16,7 @@
 #include "server-lite/scheduler/shortage.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 
@@ -73,6 +75,9 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     alloc.set_task_group(group.name());
     if (const auto level = isolation_of(work.state, alloc.namespace_()); level != Isolation::Privileged)
         alloc.set_isolation(std::string(isolation_name(level)));
+    if (const auto* ns = work.state.namespaces.find(alloc.namespace_());
+        ns && (*ns)->has_runs() && stores_results(work.state))
+        for (auto& user : model::mapped_users(**ns, group)) alloc.add_mapped_users(std::move(user));
     *alloc.mutable_allocated_resources() = std::move(option.resources);
     *alloc.mutable_metrics() = std::move(metric);
     alloc.set_desired_status(std::string(model::kAllocDesiredRun));

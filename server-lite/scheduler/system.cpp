@@ -13,6 +13,7 @@
 #include "server-lite/scheduler/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
+#include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/run_results.h"
 
@@ -117,6 +118,17 @@ void defer_ineligible(Work& work, const model::TaskGroup& group, Sorted& sorted)
     desired.set_ignore(desired.ignore() + deferred);
 }
 
+// Returns true if the node has the group's volumes, but other allocations hold them for now.
+bool awaits_volumes(const Work& work, const PlaceWish& wish, const std::string& node_id,
+                    const model::AllocationMetric& metric) {
+    if (!metric.constraint_filtered().contains(kNoVolumes)) return false;
+    VolumeMatch volumes(work.state, *work.job, *wish.group);
+    volumes.set_name(wish.name);
+    const auto node = work.state.node(node_id);
+    return GroupFeasibility(*work.job, *wish.group, &work.state).reason(*node).empty() &&
+           volumes.on(*node, NodeUsage{});
+}
+
 enum class Placing { Done, NoRoom, Unfit };  // Unfit: the node can never take it
 
 Placing place_on(Work& work, VersionPlacers& placers, const PlaceWish& wish, const std::string& node_id) {
@@ -128,7 +140,8 @@ Placing place_on(Work& work, VersionPlacers& placers, const PlaceWish& wish, con
     if (!option) {
         if (wish.stop) work.placer->restored(*wish.stop->alloc);
         if (metric.nodes_filtered() > 0 && metric.nodes_exhausted() == 0 &&
-            (!wish.stop || wish.earlier || lost_to_a_peer(metric)))
+            (!wish.stop || wish.earlier || lost_to_a_peer(metric)) &&
+            !awaits_volumes(work, wish, node_id, metric))
             return Placing::Unfit;
         add_failure(work, wish.group->name(), std::move(metric));
         return Placing::NoRoom;

@@ -54,7 +54,7 @@ StaticClaims static_claims(const State& state, const model::Job& job, const mode
 }
 
 VolumeMatch::VolumeMatch(const State& state, const model::Job& job, const model::TaskGroup& group)
-    : state_(&state), job_(&job), group_(&group) {
+    : state_(&state), job_(&job), group_(&group), has_volumes_(!group.volumes().empty()) {
     for (const auto& [block, request] : group.volumes())
         if (request.sticky() || is_matched_late(state, job, request))
             requests_.push_back(
@@ -94,6 +94,30 @@ void VolumeMatch::set_name(const std::string& alloc_name) {
     }
 }
 
+RowPtr<Volumes> VolumeMatch::dynamic_volume(const model::Node& node, const std::string& name) const {
+    RowPtr<Volumes> volume;
+    state_->volumes.each_in(Volumes::ByNode, node.id(), [&](const RowPtr<Volumes>& one) {
+        if (one->name() == name && one->namespace_() == job_->namespace_()) volume = one;
+        return !volume;
+    });
+    return volume;
+}
+
+std::optional<VolumeMatch::Mismatch> VolumeMatch::fault_on(const model::Node& node) const {
+    std::optional<Mismatch> first;  // by name, since the order of a protobuf map varies
+    for (const auto& [block, spec] : group_->volumes()) {
+        if (spec.type() == model::kCsiVolume) continue;
+        const auto request = std::ranges::find(requests_, block, &Request::block);
+        const auto& name = request == requests_.end() ? spec.source() : request->source;
+        const auto dynamic = node.host_volumes().contains(name) ? nullptr : dynamic_volume(node, name);
+        const auto fault = model::volume_fault(node, dynamic ? dynamic->id() : name);
+        if (fault.empty()) continue;
+        Mismatch found{kVolumeFault, "host volume " + name, "unavailable: " + fault};
+        if (!first || found.what < first->what) first = std::move(found);
+    }
+    return first;
+}
+
 // Returns why the host volume cannot be used, or "" on success. Only dynamic volumes are added to `out`.
 std::string VolumeMatch::match_host(const Request& request, const model::Node& node, const NodeUsage& usage,
                                     Assigned& out) const {
@@ -108,11 +132,7 @@ std::string VolumeMatch::match_host(const Request& request, const model::Node& n
     }
     if (const auto own = node.host_volumes().find(request.source); own != node.host_volumes().end())
         return own->second.read_only() && !spec.read_only() ? "read-only" : "";
-    RowPtr<Volumes> volume;
-    state_->volumes.each_in(Volumes::ByNode, node.id(), [&](const RowPtr<Volumes>& one) {
-        if (one->name() == request.source && one->namespace_() == job_->namespace_()) volume = one;
-        return !volume;
-    });
+    const auto volume = dynamic_volume(node, request.source);
     if (!volume) return "not found";
     if (volume->state() != model::kVolumeReady) return volume->state();
     if (!model::volume_allows(*volume, spec))

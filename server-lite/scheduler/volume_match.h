@@ -13,6 +13,7 @@ namespace drover::server {
 
 inline constexpr char kNoVolumes[] = "missing compatible host volumes";
 inline constexpr char kNoCsiVolumes[] = "missing compatible CSI volumes";
+inline constexpr char kVolumeFault[] = "host volume unavailable";
 
 // Whether VolumeMatch checks this request. GroupFeasibility checks all others.
 bool is_matched_late(const State& state, const model::Job& job, const model::VolumeRequest& request);
@@ -40,6 +41,10 @@ class VolumeMatch {
     // Returns the volumes to use on the node. If one is unavailable, returns empty and fills in `mismatch`.
     std::optional<Assigned> on(const model::Node& node, const NodeUsage& usage,
                                Mismatch* mismatch = nullptr) const;
+    // Returns a host volume of the group, of any kind, that fails its probe on the node. That is temporary:
+    // it keeps new allocations away, and does not affect existing ones.
+    std::optional<Mismatch> fault_on(const model::Node& node) const;
+    bool has_volumes() const { return has_volumes_; }
 
  private:
     struct Request {
@@ -54,11 +59,13 @@ class VolumeMatch {
                            Assigned& out) const;
     std::string match_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
                           Assigned& out) const;
+    RowPtr<Volumes> dynamic_volume(const model::Node& node, const std::string& name) const;
     bool is_of_group(const model::HostVolumeClaim& claim) const;
 
     const State* state_;
     const model::Job* job_;
     const model::TaskGroup* group_;
+    bool has_volumes_;
     std::vector<Request> requests_;
 };
 

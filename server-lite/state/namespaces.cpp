@@ -44,7 +44,7 @@ int64_t priority_ceiling(const model::Namespace& ns) {
 std::vector<std::string> isolation_refusals(const model::Namespace& ns, const model::Job& job,
                                             const model::TaskGroup& group) {
     const auto level = required_isolation(ns.isolation());
-    auto out = model::isolation_violations(job, group, level);
+    auto out = model::isolation_violations(job, group, level, model::mapped_users(ns, group));
     if (const int64_t ceiling = priority_ceiling(ns); job.priority() > ceiling)
         out.push_back(isolation_refusal(
             fmt::format("priority = {}", job.priority()), level,

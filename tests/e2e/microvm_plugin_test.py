@@ -62,7 +62,8 @@ class PluginTest(unittest.TestCase):
 class PluginCheck(PluginTest):
     def test_passes(self) -> None:
         results = self.check(PLUGIN)
-        for name in ("recover/exit-code", "task/exec-streaming", "runtime/fs-isolation", "runtime/memory-limit"):
+        for name in ("recover/exit-code", "task/exec-streaming", "runtime/fs-isolation", "runtime/memory-limit",
+                     "isolation/privileges"):
             self.assertEqual(results[name], "pass", name)
 
 

@@ -231,6 +231,20 @@ class Exits(MicrovmTest):
         self.assertIn("/absent", event["DisplayMessage"])
         self.assertIn("image_paths", self.ended(outside)[1]["DisplayMessage"])
 
+    def test_alloc_data_comes_back_when_the_task_exits(self) -> None:
+        def on_host(name: str, script: str) -> Any:
+            return task(name, command="/bin/sh", args=("-c", "cd $NOMAD_ALLOC_DIR/data; " + script),
+                        Lifecycle={"Hook": name})
+
+        script = "cd /alloc/data; rm old; echo more >>log; mkdir -p a/b; seq 100000 >a/b/out; ln -s a/b/out link"
+        vm = task(driver="microvm", Config={"rootfs": self.rootfs, "command": "sh", "args": ["-c", script]},
+                  Resources={"CPU": 100, "MemoryMB": 128})
+        tasks = [vm, on_host("prestart", "touch old kept; echo first >log"),
+                 on_host("poststop", "echo $(ls; cat log; wc -l <link) >../found")]
+        self.agent.run_job(job("results", tasks, "batch", Networks=[{"Mode": "none"}], **ONCE))
+        found = Path(self.agent.data_dir, "alloc", self.ended("results")[0]["ID"], "alloc/found")
+        self.assertEqual(wait_for("the poststop task", found.read_text), "a kept link log first more 100000\n")
+
     def test_validation_refuses_what_a_vm_cannot_do(self) -> None:
         for old, new, reason in (('"bridge"', '"host"', "host's network"),
                                  ("volumes = ", "devices = ", "devices")):

@@ -277,6 +277,7 @@ class Responses(unittest.TestCase):
         self.ids["volume_id"] = self.call("PUT /v1/volume/host/register", {
             "Volume": {"Name": "existing", "NodeID": self.ids["node_id"], "HostPath": path}})["Volume"]["ID"]
         self.wait("/v1/volume/host/{volume_id}", lambda volume: volume["State"] == "ready")
+        self.call("PUT /v1/client/volume/accept", {"Volume": self.ids["volume_id"]})
         self.call("DELETE /v1/volume/host/{volume_id}")
 
     def call_csi_volumes(self) -> None:

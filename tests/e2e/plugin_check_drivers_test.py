@@ -30,6 +30,10 @@ SKIPPED = {"docker": {"dynamic-user"},
            "oci": {"dynamic-user", "create-network"},
            "qemu": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION,
            "raw_exec": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION}
+# The isolation checks that each driver skips: of a level that it does not declare, or about a guest.
+NOT_ISOLATED = {"docker": {"network", "writes"},
+                "qemu": {"writes"},
+                "raw_exec": {"privileges", "root-user", "paths", "devices", "resources", "network", "writes"}}
 
 
 class BundledDrivers(unittest.TestCase):
@@ -41,6 +45,7 @@ class BundledDrivers(unittest.TestCase):
         report = json.loads(done.stdout)
         self.assertEqual(report["Plugin"]["Name"], driver)
         expected = {"runtime/" + name: "skip" for name in SKIPPED[driver]}
+        expected |= {"isolation/" + name: "skip" for name in NOT_ISOLATED.get(driver, ())}
         expected |= {c["Name"]: "skip" for c in report["Checks"] if c["Name"].startswith("outside/")}
         self.assertEqual([c for c in report["Checks"] if c["Result"] != expected.get(c["Name"], "pass")], [])
         self.assertGreater(len(report["Checks"]), 30)

@@ -48,6 +48,7 @@ BASE = Image("base", """
 """.split())
 
 # For tests with the label host-long.
+NFS = Image("nfs", [*BASE.packages, "autofs", "libnss-extrausers", "nfs-kernel-server"])
 FULL = Image("full", BASE.packages + """
     containernetworking-plugins curl default-jdk-headless docker-cli docker-registry docker.io firewalld lxc nftables
     nginx python3 qemu-system-x86 redis-tools systemd-oomd zstd

@@ -6,6 +6,7 @@ drover_python_test(NAME drivers_isolation LABEL e2e SCRIPT drivers_isolation_tes
 drover_python_test(NAME gang_exec LABEL e2e SCRIPT gang_exec_test.py TIMEOUT 600)
 drover_python_test(NAME nodes_access SLOW LABEL e2e SCRIPT nodes_access_test.py TIMEOUT 600)
 drover_python_test(NAME restricted LABEL e2e SCRIPT restricted_test.py TIMEOUT 600)
+drover_python_test(NAME sandbox_driver SLOW LABEL compiling SCRIPT sandbox_driver_test.py TIMEOUT 900)
 drover_python_test(NAME secrets_access LABEL e2e SCRIPT secrets_access_test.py TIMEOUT 600)
 drover_python_test(NAME settings_enforced LABEL e2e SCRIPT settings_enforced_test.py TIMEOUT 600)
 drover_python_test(NAME settings_keystore SLOW LABEL e2e SCRIPT settings_keystore_test.py TIMEOUT 600)
@@ -13,3 +14,5 @@ drover_python_test(NAME shared_resources SLOW LABEL e2e SCRIPT shared_resources_
 drover_python_test(NAME task_files SLOW LABEL e2e SCRIPT files_access_test.py TIMEOUT 600)
 drover_python_test(NAME two_teams_baseline SLOW LABEL e2e SCRIPT two_teams_test.py ARGS Baseline TIMEOUT 900)
 drover_python_test(NAME two_teams_restricted SLOW LABEL e2e SCRIPT two_teams_test.py ARGS Restricted TIMEOUT 900)
+drover_python_test(NAME volumes_and_users LABEL e2e SCRIPT volumes_and_users_test.py ARGS Quick TIMEOUT 600)
+drover_python_test(NAME volumes_and_users_slow SLOW LABEL e2e SCRIPT volumes_and_users_test.py ARGS Slow TIMEOUT 900)

@@ -109,8 +109,9 @@ using HookOrderTest = AgentTest;
 // Validation needs the interpolated user, and must precede every hook with side effects.
 TEST_F(HookOrderTest, ValidatesATaskRightAfterBuildingItsEnvironment) {
     boot();
-    EXPECT_STREQ(agent_->deps().tasks.hooks[0].name, "env");
-    EXPECT_STREQ(agent_->deps().tasks.hooks[1].name, "validate");
+    EXPECT_STREQ(agent_->deps().tasks.hooks[0].name, "user");
+    EXPECT_STREQ(agent_->deps().tasks.hooks[1].name, "env");
+    EXPECT_STREQ(agent_->deps().tasks.hooks[2].name, "validate");
 }
 
 }  // namespace

@@ -1,17 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/storage/volumes/host_volumes.h"
 
-#include <fcntl.h>
-#include <sys/stat.h>
-
-#include <boost/asio/thread_pool.hpp>
 #include <future>
 
 #include "agent/allocdir/mounts.h"
-#include "agent/storage/volumes/volume_access.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/uuid.h"
+#include "base/volume_access.h"
 #include "model/volumes.h"
 #include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
@@ -27,17 +23,9 @@ VolumePlugins mkdir_records(VolumePlugins plugins) {
     return plugins;
 }
 
-// Handles a volume that needs no external plugin. For a registered volume, checks that the directory exists.
-// For a volume of the built-in mkdir plugin, deletes the directory, or creates it and sets the volume's path.
-Status reconcile_builtin(const VolumePlugins& records, model::HostVolume& volume) {
+// Deletes a volume of the built-in mkdir plugin, or creates it and sets its path.
+Status reconcile_mkdir(const VolumePlugins& records, model::HostVolume& volume) {
     const auto& root = records.volumes_dir;
-    if (volume.plugin_id().empty()) {
-        struct stat found {};
-        if (::stat(volume.host_path().c_str(), &found) != 0) return Error::from_errno(volume.host_path());
-        return S_ISDIR(found.st_mode)
-                   ? Status()
-                   : make_error(Code::FailedPrecondition, "{} is not a directory", volume.host_path());
-    }
     if (!is_uuid(volume.id()))
         return make_error(Code::InvalidArgument, "volume ID {:?} is not a UUID", volume.id());
     const auto path = join_path(root, volume.id());
@@ -57,12 +45,11 @@ Status reconcile_builtin(const VolumePlugins& records, model::HostVolume& volume
 
 }  // namespace
 
-HostVolumes::HostVolumes(boost::asio::io_context& io, boost::asio::thread_pool& pool,
-                         ports::ClusterPort& cluster, const Identity& identity,
-                         const agentconfig::Client& client)
+HostVolumes::HostVolumes(boost::asio::io_context& io, VolumeMonitor& monitor, ports::ClusterPort& cluster,
+                         const Identity& identity, const agentconfig::Client& client)
     : strand_(boost::asio::make_strand(io)),
       way_back_(std::make_shared<WayBack>(strand_)),
-      pool_(pool),
+      monitor_(monitor),
       cluster_(cluster),
       node_id_(identity.node_id),
       secret_id_(identity.secret_id),
@@ -97,7 +84,8 @@ std::vector<model::HostVolume> HostVolumes::created() const {
     auto volumes = plugins_.recorded();
     for (auto& volume : mkdir_records(plugins_).recorded()) volumes.push_back(std::move(volume));
     // Older versions kept no record of mkdir volumes. Their namespace is unknown, so no job may use them.
-    for (const auto& id : list_dir(plugins_.volumes_dir).value_or(std::vector<std::string>())) {
+    const auto root = resolve_if_responsive(plugins_.volumes_dir);
+    for (const auto& id : list_dir(root.value_or("")).value_or(std::vector<std::string>())) {
         if (!is_uuid(id) || std::ranges::count(volumes, id, &model::HostVolume::id) > 0) continue;
         auto& volume = volumes.emplace_back();
         volume.set_id(id);
@@ -125,6 +113,8 @@ void HostVolumes::send(cluster::VolumeWorkRequest request) {
     again_ = false;
     request.set_node_id(node_id_);
     request.set_secret_id(secret_id_);
+    const auto monitored = monitor_.dynamic_volumes();
+    request.mutable_monitored()->Assign(monitored.begin(), monitored.end());
     ports::call<cluster::VolumeListResponse>(
         cluster_, "Volumes.Work", request,
         [weak = weak_from_this(), way = way_back_, request](Result<cluster::VolumeListResponse> work) {
@@ -156,6 +146,9 @@ void HostVolumes::on_response(const cluster::VolumeWorkRequest& sent,
 void HostVolumes::perform(cluster::VolumeWorkRequest request, std::function<void()> done) {
     const auto all = std::make_shared<cluster::VolumeWorkRequest>(std::move(request));
     const auto left = std::make_shared<std::atomic<int>>(all->done_size());
+    for (const auto& volume : all->done())  // first, because it may be inside another that is being deleted
+        if (volume.plugin_id().empty() && volume.state() == model::kVolumeDeleted)
+            monitor_.forget(volume.id());
     for (auto& each : *all->mutable_done()) {
         const auto on_done = [weak = weak_from_this(), way = way_back_, all, left, done,
                               volume = &each](const Status& status) {
@@ -166,13 +159,47 @@ void HostVolumes::perform(cluster::VolumeWorkRequest request, std::function<void
                 if (const auto self = weak.lock()) self->send(*all);
             });
         };
-        if (each.plugin_id().empty() || each.plugin_id() == model::kMkdirPlugin)
-            run_on(pool_, [records = mkdir_records(plugins_), volume = &each, on_done] {
-                on_done(reconcile_builtin(records, *volume));
-            });
-        else
-            calls_.run([this, volume = &each, on_done] { on_done(plugins_.reconcile(*volume)); });
+        check_and_reconcile(each, on_done);
     }
+}
+
+// Nothing is created or deleted on a file system that hangs, or on the bare mount point of a missing one.
+void HostVolumes::check_and_reconcile(model::HostVolume& volume,
+                                      const std::function<void(const Status&)>& done) {
+    if (volume.plugin_id().empty()) return reconcile(volume, done);
+    const bool is_mkdir = volume.plugin_id() == model::kMkdirPlugin;
+    // An external plugin may be able to repair or remove its own mount.
+    const auto path = is_mkdir ? join_path(plugins_.volumes_dir, volume.id()) : plugins_.volumes_dir;
+    monitor_.probe_nearest(path, [this, &volume, done, is_mkdir, path](const Result<ProbedVolume>& probed) {
+        const auto states = monitor_.states();
+        Status safe = probed
+                          ? check_volume_root(states, plugins_.volumes_dir, volume.id(), probed->file_system)
+                          : Status(probed.error());
+        if (safe && is_mkdir && volume.state() == model::kVolumeDeleted)
+            safe = check_contains_no_volume(states, volume.id(), path);
+        if (safe) return calls_.run([this, &volume, done] { reconcile(volume, done); });
+        const bool is_restore = volume.modify_index() == 0;  // the monitor reports the outage while it lasts
+        done(is_restore && states.contains(volume.id()) ? Status() : safe);
+    });
+}
+
+// A volume without a plugin was registered, and only has to exist.
+void HostVolumes::reconcile(model::HostVolume& volume, const std::function<void(const Status&)>& done) {
+    const bool is_registered = volume.plugin_id().empty(),
+               is_deleted = volume.state() == model::kVolumeDeleted;
+    Status status;
+    if (volume.plugin_id() == model::kMkdirPlugin)
+        status = reconcile_mkdir(mkdir_records(plugins_), volume);
+    else if (!is_registered)
+        status = plugins_.reconcile(volume);
+    if (status && is_deleted) monitor_.forget(volume.id());
+    if (!status || is_deleted) return done(status);
+    monitor_.accept(volume.id(), volume.host_path(),
+                    [is_registered, done, path = volume.host_path()](const auto& probed) {
+                        if (!is_registered || (probed && probed->is_directory)) return done({});
+                        done(probed ? make_error(Code::FailedPrecondition, "{} is not a directory", path)
+                                    : probed.error());
+                    });
 }
 
 }  // namespace drover::agent

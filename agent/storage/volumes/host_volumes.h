@@ -10,12 +10,10 @@
 #include "agent/common/identity.h"
 #include "agent/common/plugin_calls.h"
 #include "agent/common/strand.h"
+#include "agent/storage/volumes/volume_monitor.h"
 #include "agent/storage/volumes/volume_plugins.h"
 #include "proto/cluster/volumes.pb.h"
 
-namespace boost::asio {
-class thread_pool;
-}
 namespace drover::agentconfig {
 class Client;
 }
@@ -27,9 +25,9 @@ namespace drover::agent {
 
 class HostVolumes : public std::enable_shared_from_this<HostVolumes> {
  public:
-    // All directories in `client` must be set. `pool` runs blocking work; it and `cluster` must outlive the
+    // All directories in `client` must be set. `monitor` and `cluster` must outlive the
     // io_context's threads.
-    HostVolumes(boost::asio::io_context& io, boost::asio::thread_pool& pool, ports::ClusterPort& cluster,
+    HostVolumes(boost::asio::io_context& io, VolumeMonitor& monitor, ports::ClusterPort& cluster,
                 const Identity& identity, const agentconfig::Client& client);
     ~HostVolumes();
 
@@ -45,10 +43,12 @@ class HostVolumes : public std::enable_shared_from_this<HostVolumes> {
     void on_response(const cluster::VolumeWorkRequest& sent, const Result<cluster::VolumeListResponse>& work);
     // Performs the operations, calls `done` on any thread, and then reports the results to the servers.
     void perform(cluster::VolumeWorkRequest request, std::function<void()> done);
+    void check_and_reconcile(model::HostVolume& volume, const std::function<void(const Status&)>& done);
+    void reconcile(model::HostVolume& volume, const std::function<void(const Status&)>& done);
 
     const Strand strand_;
     const std::shared_ptr<WayBack> way_back_;
-    boost::asio::thread_pool& pool_;
+    VolumeMonitor& monitor_;
     ports::ClusterPort& cluster_;
     const std::string node_id_, secret_id_;
     const VolumePlugins plugins_;

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The task's names, paths and environment. Paths are as the task sees them: the host's for a driver without
-// isolation (where they are mounted for one that unveils them), /alloc, /local, /secrets for one that gives the task a
-// root of its own. The host's own
-// environment is merged in (except what the client option env.denylist names) unless the driver brings an
-// image.
-#include <pwd.h>
+// isolation (where they are mounted for one that unveils them), /alloc, /local, /secrets for one that gives
+// the task a root of its own. The host's own environment is merged in (except what the client option
+// env.denylist names) unless the driver brings an image.
 #include <unistd.h>
 
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/user_hook.h"
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "base/systemd.h"
@@ -47,15 +46,9 @@ std::map<std::string, std::string> host_environment(const agentconfig::Client& c
 // Who a program of this machine is told to be must be who it runs as, not who the agent is.
 constexpr const char* kLoginVariables[] = {"HOME", "USER", "LOGNAME"};
 
-void add_login(const std::string& user, std::map<std::string, std::string>& env) {
-    const auto owner = lookup_owner(user);
-    passwd entry{};
-    passwd* found = nullptr;
-    std::string buffer(16384, '\0');
-    if (!owner || ::getpwuid_r(owner->uid, &entry, buffer.data(), buffer.size(), &found) != 0) return;
-    if (found == nullptr) return;
+void add_login(const sdk::UserAccount& account, std::map<std::string, std::string>& env) {
     for (const char* name : kLoginVariables)  // the job's own stay
-        env.emplace(name, std::string_view(name) == "HOME" ? found->pw_dir : found->pw_name);
+        env.emplace(name, std::string_view(name) == "HOME" ? account.home : account.name);
 }
 
 }  // namespace
@@ -89,21 +82,23 @@ Status env_hook(TaskContext& context) {
                    .deadline_ns = context.deadline_ns};
     if (context.capabilities.fs_isolation != sdk::FsIsolation::Image) {
         input.host_env = host_environment(*context.client);
-    } else if (is_host_container(task)) {
+    } else if (!context.has_image_users()) {
         input.host_env["PATH"] = kDefaultPath;
     }
     const bool has_login = !task.user().empty() && context.capabilities.fs_isolation != sdk::FsIsolation::Image;
     if (has_login)
         for (const char* name : kLoginVariables) input.host_env.erase(name);
     context.env = build_env(input);
-    const std::string user = context.dynamic_user != 0 ? fmt::format("nomad-{}", context.dynamic_user)
-                                                       : interpolate(task.user(), context.env);
-    if (has_login) {  // whose names the env block may use
-        add_login(user, input.host_env);
+    auto& config = context.config;
+    config.user = context.dynamic_user != 0 ? fmt::format("nomad-{}", context.dynamic_user)
+                                            : interpolate(task.user(), context.env);
+    config.isolation = required_isolation(alloc.isolation());
+    config.account = task_account(context);
+    if (has_login && config.account && !config.account->name.empty()) {  // whose names the env block may use
+        add_login(*config.account, input.host_env);
         context.env = build_env(input);
     }
 
-    auto& config = context.config;
     config.name = task.name();
     config.alloc_id = alloc.id();
     config.job_id = alloc.job_id();
@@ -113,10 +108,8 @@ Status env_hook(TaskContext& context) {
     config.namespace_name = alloc.namespace_();
     config.node_id = context.node->id();
     config.node_name = context.node->name();
-    config.user = user;
     config.env = context.env.env;
     config.alloc_dir = context.dir.path();
-    config.isolation = required_isolation(alloc.isolation());
     if (config.isolation == Isolation::Restricted) config.scratch_dir = context.dir.scratch();
     config.stdout_path = context.output_path("stdout");
     config.stderr_path = context.output_path("stderr");

@@ -69,8 +69,12 @@ struct TaskContext {
     sdk::DeviceReservation devices;  // all of the task's, as they went into `config`
     std::shared_ptr<const void> api_socket = {};  // open as long as this is held
 
+    std::map<std::string, sdk::UserAccount> accounts = {};  // those of users_to_resolve() that exist
+
     bool logs_disabled() const;
-    bool has_own_root() const;  // it sees /alloc, /local and /secrets, not the host's paths
+    bool has_own_root() const;     // it sees /alloc, /local and /secrets, not the host's paths
+    bool has_image_users() const;  // its user is an account of its image, unless an operator mapped it
+    std::optional<Owner> host_ids(const std::string& user) const;  // from `accounts`
     // An exec or java task that runs as `owner` on the host, not as root. Valid after the hook task_dir.
     bool is_unprivileged_container() const;
     std::string consul_cluster() const;  // that its templates ask and its token is from
@@ -121,13 +125,15 @@ struct Hook {
     const char* awaits = "the task's setup";
 };
 
+// Returns the users that the operator denies to this task.
+std::vector<std::string> denied_users(const TaskContext& context);
+
 Status validate_hook(TaskContext& context);
 Status task_dir_hook(TaskContext& context);
 Status isolation_hook(TaskContext& context);
 Status env_hook(TaskContext& context);
 Status resources_hook(TaskContext& context);
 Status volumes_hook(TaskContext& context);
-Status made_volumes_hook(TaskContext& context);  // checks dynamic host volumes, and grants access to them
 Status devices_hook(TaskContext& context, const ReserveDevices& reserve);
 Status logs_hook(TaskContext& context, LogCollector& logs);
 Status api_socket_hook(TaskContext& context, ports::TaskSockets& sockets);

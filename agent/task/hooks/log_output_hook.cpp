@@ -31,8 +31,7 @@ Status check_output_user(const TaskContext& context, const model::Node& node) {
     const auto driver = "driver." + context.task->driver();
     if (!has_driver_attributes(node, context))
         return Error(Code::Unavailable, "the driver has not reported its settings yet", Retry::Yes);
-    const bool has_image =
-        context.capabilities.fs_isolation == sdk::FsIsolation::Image && !is_host_container(*context.task);
+    const bool has_image = context.has_image_users() && !context.config.account;
     const bool opts_out = config.contains("userns_mode") &&
                           interpolate(config.at("userns_mode").string_value(), context.env) == "host";
     if ((has_image && context.config.isolation == Isolation::Restricted) ||
@@ -41,9 +40,8 @@ Status check_output_user(const TaskContext& context, const model::Node& node) {
                      "it is not supported in a user namespace; redirect the output in the task's command");
     const auto& user = context.config.user;
     const auto name = user.substr(0, user.find(':'));
-    if (user.empty() || context.dynamic_user != 0) return {};
-    if (lookup_owner(user) && (!has_image || parse_uint(name) || name == "root" || name == "nobody"))
-        return {};
+    if (user.empty() || context.config.account) return {};
+    if (context.host_ids(user) && (parse_uint(name) || name == "root" || name == "nobody")) return {};
     return make_error(Code::FailedPrecondition,
                       "the ID of user {:?} is unknown on the host; use a numeric ID", user);
 }
@@ -58,8 +56,8 @@ Result<OutputTarget> output_target(const TaskContext& context, const model::Node
         mounts.push_back({mount.task_path, !mount.read_only && !mount.request_name.empty()});
     DROVER_TRY(auto place, model::place_log_output(output, mounts));
     std::vector<gid_t> groups;
-    if (is_host_container(*context.task) && !context.config.user.empty())
-        if (const auto user = sdk::find_user(context.config.user)) groups = user->groups;
+    if (const auto& account = context.config.account)
+        for (const auto& group : account->groups) groups.push_back(group.gid);
     return OutputTarget{.uid = context.owner.uid,
                         .gid = context.owner.gid,
                         .groups = std::move(groups),

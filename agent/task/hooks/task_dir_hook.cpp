@@ -3,7 +3,9 @@
 // root of their own "nobody" (what they default to), or the one made for the task. Secrets are in memory.
 #include <unistd.h>
 
+#include <pwd.h>
 #include <algorithm>
+#include <array>
 #include <mutex>
 
 #include "agent/allocdir/mounts.h"
@@ -44,8 +46,16 @@ Status keep_in_memory(const TaskContext& context, const char* folder, int64_t si
 
 constexpr Owner kDefaultContainerUser{65534, 65534};  // of exec and java, whatever its name on this host
 
+// A local account, so this does not reach a directory server.
+std::optional<Owner> nobody_ids() {
+    passwd entry{}, *found = nullptr;
+    std::array<char, 4096> buffer{};
+    ::getpwnam_r("nobody", &entry, buffer.data(), buffer.size(), &found);
+    return found ? std::optional(Owner{found->pw_uid, found->pw_gid}) : std::nullopt;
+}
+
 bool may_have_user_namespace(const TaskContext& context) {
-    if (context.config.isolation == Isolation::Restricted && !is_host_container(*context.task)) return true;
+    if (context.config.isolation == Isolation::Restricted && context.has_image_users()) return true;
     const auto& attributes = context.node->attributes();
     const auto driver = "driver." + context.task->driver();  // absent until the driver's first fingerprint
     if (attributes.contains(driver) && !attributes.contains(driver + ".userns")) return false;
@@ -58,11 +68,11 @@ bool may_have_user_namespace(const TaskContext& context) {
 // IDs in different images.
 bool has_host_user_id(const TaskContext& context) {
     if (may_have_user_namespace(context)) return false;
-    if (is_host_container(*context.task)) return true;
+    if (!context.has_image_users()) return true;
     const auto& user = context.config.user;
     const auto name = user.substr(0, user.find(':'));
     return model::takes_docker_config(context.task->driver()) &&
-           (parse_uint(name) || name == "root" || name == "nobody") && lookup_owner(user);
+           (parse_uint(name) || name == "root" || name == "nobody") && context.host_ids(user);
 }
 
 Reach reach_of(const TaskContext& context) {
@@ -77,7 +87,7 @@ void take_over_files(const TaskContext& context) {
     const auto is_sibling = [&](uid_t uid) {
         return std::ranges::any_of(context.group->tasks(), [&](const model::Task& task) {
             if (task.user().empty()) return is_host_container(task) && uid == kDefaultContainerUser.uid;
-            const auto user = lookup_owner(interpolate(task.user(), context.env));
+            const auto user = context.host_ids(interpolate(task.user(), context.env));
             return user && user->uid == uid;
         });
     };
@@ -97,7 +107,7 @@ bool is_host_container(const model::Task& task) {
 }
 
 bool TaskContext::is_unprivileged_container() const {
-    return is_host_container(*task) && owner.uid != 0 && reach_of(*this) == Reach::OfImageAsUser;
+    return !has_image_users() && owner.uid != 0 && reach_of(*this) == Reach::OfImageAsUser;
 }
 
 Status task_dir_hook(TaskContext& context) {
@@ -108,15 +118,15 @@ Status task_dir_hook(TaskContext& context) {
         owner = {context.dynamic_user, context.dynamic_user};
     } else if (!user.empty()) {
         // With an image of its own the user may exist only there.
-        auto found = lookup_owner(user);
+        auto found = context.host_ids(user);
         if (found)
             owner = *found;
         else if (isolation != sdk::FsIsolation::Image)
-            return std::move(found).error();
-    } else if (isolation == sdk::FsIsolation::Image && is_host_container(*context.task)) {
+            return make_error(Code::InvalidArgument, "unknown user {:?}", user);
+    } else if (isolation == sdk::FsIsolation::Image && !context.has_image_users()) {
         owner = kDefaultContainerUser;
     } else if (isolation != sdk::FsIsolation::None) {
-        if (auto nobody = lookup_owner("nobody")) owner = *nobody;
+        owner = nobody_ids().value_or(owner);
     }
     context.owner = owner;
     const auto reach = reach_of(context);

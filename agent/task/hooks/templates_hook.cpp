@@ -101,7 +101,7 @@ TemplateTask task_of(const TaskContext& context) {
                       node = context.node](const std::string& text) { return interpolate(text, *on_host); },
         .denied = {client.function_denylist().begin(), client.function_denylist().end()},
         .confined = !client.disable_file_sandbox(),
-        .has_mounted_files = is_host_container(*context.task)};
+        .has_mounted_files = is_host_container(*context.task) || context.capabilities.host_users};
     task.denied.insert(task.denied.end(), client.function_blacklist().begin(),
                        client.function_blacklist().end());
     if (task.denied.empty()) task.denied.assign(std::begin(kDeniedFunctions), std::end(kDeniedFunctions));

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/user_hook.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -26,7 +27,7 @@ class TaskUser : public testing::Test {
         context_.group = &group;
         context_.task = &task;
         context_.node = std::make_shared<model::Node>();
-        for (const auto hook : {env_hook, validate_hook}) {
+        for (const auto hook : {resolve_users, validate_hook}) {
             Status done = hook(context_);
             if (!done) return done.error().message();
         }

@@ -2,35 +2,11 @@
 // The group's volumes, at the places where the task's volume_mount blocks want them: directories that the
 // operator named in the client's configuration, or those that the scheduler gave to the allocation.
 #include "agent/storage/csi/mounts.h"
-#include "agent/storage/volumes/volume_access.h"
-#include "agent/storage/volumes/volume_plugins.h"
 #include "agent/task/hooks/hook.h"
-#include "base/files.h"
 #include "model/volumes.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
-namespace {
-
-// A registered volume can name any directory, also through a link. A missing one is the driver's error.
-Status check_outside_allocations(const agentconfig::Client& client, const std::string& path) {
-    DROVER_TRY(const auto host, Directory::open("/"));
-    const auto volume = host.find(path, Links::Inside), allocs = host.find(client.alloc_dir(), Links::Inside);
-    if (!volume || !allocs || !volume->path.starts_with(allocs->path + "/")) return {};
-    return make_error(Code::PermissionDenied,
-                      "volume path {:?} is inside an allocation directory; register another host_path", path);
-}
-
-Status prepare_host_volume(const TaskContext& context, const std::string& id, const std::string& path) {
-    const auto& client = *context.client;
-    if (is_made_by_external_plugin(client.state_dir(), id)) return check_restored(client.state_dir(), id);
-    if (path != join_path(client.host_volumes_dir(), id)) return check_outside_allocations(client, path);
-    if (!context.is_unprivileged_container() && context.dynamic_user == 0) return {};
-    DROVER_TRY(const auto volume, Directory::open(path));
-    return grant_volume_access(volume, context.owner);
-}
-
-}  // namespace
 
 Status volumes_hook(TaskContext& context) {
     for (const auto& mount : context.task->volume_mounts()) {
@@ -69,15 +45,6 @@ Status volumes_hook(TaskContext& context) {
                                          .selinux_label = mount.selinux_label(),
                                          .request_name = volume->first});
     }
-    return {};
-}
-
-Status made_volumes_hook(TaskContext& context) {
-    const auto& given = context.alloc->volumes();
-    for (const auto& mount : context.task->volume_mounts())
-        if (const auto found = given.find(mount.volume());
-            found != given.end() && found->second.csi_plugin().empty())
-            DROVER_CHECK(prepare_host_volume(context, found->second.id(), found->second.path()));
     return {};
 }
 

@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "agent/task/hooks/user_hook.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/uuid.h"
@@ -101,7 +102,7 @@ Status prepare_task(agent::TaskContext& context) {
     DROVER_CHECK(make_dirs(context.fifo_dir));
     DROVER_CHECK(context.dir.build());
     for (const auto hook :
-         {agent::env_hook, agent::task_dir_hook, agent::isolation_hook, agent::resources_hook})
+         {agent::resolve_users, agent::task_dir_hook, agent::isolation_hook, agent::resources_hook})
         DROVER_CHECK(hook(context));
     context.config.id =
         fmt::format("{}/{}/{}", context.alloc->id(), context.task->name(), short_id(new_uuid()));

@@ -6,6 +6,7 @@
 #include "model/clock_skew.h"
 #include "model/isolation.h"
 #include "model/status.h"
+#include "model/volumes.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/endpoints/health/plugin_problems.h"
@@ -160,6 +161,19 @@ void add_restore_problems(const State& state, const model::Node& node, const Pro
                                 disks, disks == 1 ? "disk is" : "disks are"));
 }
 
+void add_volume_problems(const State& state, const model::Node& node,
+                         const std::function<bool(std::string_view)>& may_read,
+                         const ProblemSubject& subject) {
+    std::map<std::string, std::string> names;  // by the volume's key
+    for (const auto& [name, volume] : node.host_volumes()) names[name] = name;
+    for (const auto& volume : state.volumes.in(Volumes::ByNode, node.id()))
+        if (may_read(volume->namespace_())) names[volume->id()] = volume->name();
+    for (const auto& [key, name] : names)
+        if (const auto fault = model::volume_fault(node, key); !fault.empty())
+            subject.add("volume-unavailable", kSeverityCritical,
+                        fmt::format("Host volume {:?}: {}", name, fault));
+}
+
 void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
     for (const auto& group : node.node_resources().devices())
         for (const auto& device : group.instances())
@@ -212,6 +226,7 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
         }
         add_restore_problems(state, *node, subject);
         add_device_problems(*node, subject);
+        add_volume_problems(state, *node, may_read, subject);
         add_driver_problems(*node, out);
         if (any_isolated) add_runtime_problem(state, *node, subject);
         const auto found = reports.find(node->id());

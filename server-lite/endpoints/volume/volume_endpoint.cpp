@@ -182,7 +182,7 @@ void volume_work(Replica& replica, const cluster::VolumeWorkRequest& r,
     const auto state = replica.store.snapshot();
     if (auto node = authenticate_node(*state, r.node_id(), r.secret_id()); !node)
         return done(std::move(node).error());
-    const auto answer = [&replica, id = r.node_id(),
+    const auto answer = [&replica, id = r.node_id(), monitored = r.monitored(),
                          done = std::move(done)](const Result<uint64_t>& written) {
         if (!written) return done(written.error());
         cluster::VolumeListResponse out;
@@ -191,6 +191,12 @@ void volume_work(Replica& replica, const cluster::VolumeWorkRequest& r,
             // The data of a deleted volume stays until the last allocation that uses it has stopped.
             if (volume->state() == model::kVolumeDeleted && !now->volume_allocs(*volume).empty()) continue;
             if (model::awaits_node(*volume)) *out.add_volumes() = *volume;
+        }
+        for (const auto& volume_id : monitored) {
+            if (now->volumes.get(volume_id)) continue;
+            auto& gone = *out.add_volumes();
+            gone.set_id(volume_id);
+            gone.set_state(std::string(model::kVolumeDeleted));
         }
         done(std::move(out));
     };

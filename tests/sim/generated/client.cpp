@@ -131,6 +131,15 @@ bool Client::set_partitioned(bool partitioned) {
     return std::exchange(partitioned_, partitioned) != partitioned;
 }
 
+bool Client::set_volume_hung(bool hung) {
+    if (hung == volume_hangs()) return false;
+    const auto attribute = std::string(model::kVolumeFaultPrefix) + volume_id;
+    node_.mutable_attributes()->erase(attribute);
+    if (hung) node_.mutable_attributes()->insert({attribute, "no response"});
+    if (agent_runs_) update_node();
+    return true;
+}
+
 // ---- the connection to the servers
 
 void Client::after(int64_t delay, const std::function<void()>& work) {
@@ -159,6 +168,15 @@ void Client::register_node() {
     request.mutable_node()->set_status(std::string(model::kNodeStatusInit));
     call<cluster::NodeHeartbeatResponse>(
         "Node.Register", request, [this](const auto&) { heartbeat(); }, [this] { register_node(); });
+}
+
+void Client::update_node() {
+    if (!memory_.contacted) return after(kSecond, [this] { update_node(); });
+    cluster::NodeRegisterRequest request;
+    *request.mutable_node() = node_;
+    request.mutable_node()->set_status(std::string(model::kNodeStatusInit));
+    call<cluster::NodeHeartbeatResponse>(
+        "Node.Register", request, [](const auto&) {}, [this] { update_node(); });
 }
 
 void Client::heartbeat() {

@@ -4,6 +4,7 @@
 #pragma once
 #include "agent/alloc/alloc_spec.h"
 #include "agent/alloc/start_gate.h"
+#include "model/volumes.h"
 #include "simulator/servers.h"
 #include "tests/sim/generated/ledger.h"
 
@@ -43,6 +44,7 @@ class Runner : public std::enable_shared_from_this<Runner> {
     void perform(const agent::AllocAction& action);
     void perform(const std::string& name, const agent::TaskAction& action);
     void after(int64_t delay, const std::function<void()>& work);
+    void await_volume(const std::string& task);
     void await_handover(const model::Allocation& current);
     void report();
     agent::TaskSpec task_spec(const model::Task& task) const;
@@ -72,9 +74,11 @@ class Client {
     bool power_off();
     bool shut_down();
     bool set_partitioned(bool partitioned);
+    bool set_volume_hung(bool hung);
 
     const model::Node& node() const { return node_; }
     bool is_healthy() const { return agent_runs_ && !partitioned_ && !shutting_down_; }
+    bool volume_hangs() const { return !model::volume_fault(node_, volume_id).empty(); }
     std::string boot_id() const { return std::to_string(boots_); }
 
     // The driver. Its processes outlive the agent.
@@ -98,6 +102,7 @@ class Client {
     Ledger& ledger;
     std::map<std::string, std::shared_ptr<Runner>> runners;
     std::map<std::string, StoredAlloc> store;
+    std::string volume_id;
 
  private:
     using AllocList = std::map<std::string, uint64_t>;
@@ -106,6 +111,7 @@ class Client {
     void call(std::string_view method, Request request, const std::function<void(const Response&)>& then,
               const std::function<void()>& failed);
     void register_node();
+    void update_node();
     void heartbeat();
     void watch_silence();
     void poll(uint64_t index);
@@ -127,7 +133,7 @@ class Client {
         int64_t response_due = 0;
     };
     Servers& servers_;
-    const model::Node node_;
+    model::Node node_;
     const int64_t report_delay_;
     Memory memory_;
     std::set<std::string> kept_;  // allocations that a restore has removed

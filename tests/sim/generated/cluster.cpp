@@ -70,6 +70,7 @@ void Cluster::add_client(const Step& settings) {
     work.set_secret_id(node.secret_id());
     *work.add_done() = *state()->volumes.in(Volumes::ByNode, node.id()).at(0);
     EXPECT_TRUE(call("Volumes.Work", work));
+    clients.back().volume_id = work.done(0).id();
     EXPECT_EQ(state()->volumes.get(work.done(0).id())->state(), "ready");
 }
 

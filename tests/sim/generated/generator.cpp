@@ -95,6 +95,8 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"shut-down node", "boot node"},
     {"shut-down|partition node", "stop|edit job priority=60 tasks?", "boot node"},
     {"kill-agent node", "boot node"},
+    {"hang-volume node", "stop-alloc|restart-alloc|crash-task job", "repair-volume node"},
+    {"hang-volume node", "edit job priority=60 tasks?", "repair-volume node"},
     {"power-off node", "purge-node node", "boot node"},
     {"gc"},
     {"power-off|partition node", "wait s=40", "gc", "boot node"},
@@ -121,6 +123,9 @@ class Generator {
         for (const size_t count = 2 + pick(5); operations_.size() < count;)
             if (const auto& steps = kOperations[pick(kOperations.size())]; suits(steps.back()))
                 operations_.push_back(steps);
+        if (std::ranges::any_of(operations_,
+                                [](const auto& steps) { return steps[0] == "hang-volume node"; }))
+            features_.push_back({"sbSB", "volume", "groups"});
         if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());
         if (!crowded_) return;
         features_.push_back({"sbSB", "priority=20|50|80"});

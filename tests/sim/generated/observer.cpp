@@ -82,6 +82,12 @@ void Observer::observe_allocs(const State& state) {
             ledger.note(fmt::format("    servers: {} v{} after {:.4} {} {} {}", describe(attempt),
                                     record->job->version(), alloc.previous_allocation(), status,
                                     alloc.desired_status(), alloc.desired_description()));
+        if (const auto eval = state.eval(alloc.eval_id()); !before && node && eval &&
+                                                           eval->create_index() > node->modify_index() &&
+                                                           alloc.create_index() > eval->create_index())
+            for (const auto& [block, volume] : alloc.volumes())
+                ledger.check("nothing is placed on an unavailable volume",
+                             model::volume_fault(*node, volume.id()).empty(), describe(attempt));
         if (!before && last_) check_priority(state, *record);
         check_availability(ledger, state, before.get(), *record);
     });

@@ -143,6 +143,15 @@ void Runner::await_handover(const model::Allocation& current) {
     input(alloc_event::HooksReady{});
 }
 
+// Only the main task mounts the group's volume.
+void Runner::await_volume(const std::string& task) {
+    after(700 * kMillisecond, [this, task] {
+        const bool waits = task == "main" && !attempt.group().volumes().empty() && client_.volume_hangs() &&
+                           !tasks_.at(task).machine.record().kill();
+        waits ? await_volume(task) : input(task, task_event::SetupDone{});
+    });
+}
+
 void Runner::write_status(model::Allocation& out) const {
     if (tasks_.empty()) return;
     machine_.write_status(views(), out);
@@ -190,7 +199,7 @@ void Runner::perform(const std::string& name, const agent::TaskAction& action) {
     if (const auto* persist = std::get_if<Persist>(&action)) {
         client_.store[attempt.id].tasks[name].ParseFromString(persist->record);
     } else if (std::holds_alternative<RunSetup>(action)) {
-        reply(700, task_event::SetupDone{});
+        await_volume(name);
     } else if (const auto* start = std::get_if<StartTask>(&action)) {
         client_.start_process(attempt, name, start->task_id);
         reply(100, task_event::Started{});

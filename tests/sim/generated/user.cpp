@@ -304,6 +304,7 @@ bool User::change_node(const Step& step) {
     ledger_.nodes_have_left = true;
     if (step.verb == "partition" || step.verb == "reconnect")
         return client.set_partitioned(step.verb == "partition");
+    if (step.verb.ends_with("-volume")) return client.set_volume_hung(step.verb == "hang-volume");
     if (step.verb == "power-off") return client.power_off();
     if (step.verb == "shut-down") return client.shut_down();
     if (step.verb == "kill-agent") return client.kill_agent();

@@ -31,6 +31,7 @@ const KINDS = {
   'disk-pressure': 'Disk pressure',
   'runtime-unpatched': 'Runtime unpatched',
   'device-unhealthy': 'Device unhealthy',
+  'volume-unavailable': 'Volume unavailable',
   'device-not-released': 'Device not released',
   'driver-unhealthy': 'Driver unhealthy',
   'task-unreachable': 'Task unreachable',

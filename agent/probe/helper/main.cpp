@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+//   drover-probe volume PATH     describes the file system at the path
+//   drover-probe users USER...   describes those of the users that exist
+#include <unistd.h>
+
+#include <cstdio>
+#include <span>
+
+#include "agent/probe/accounts_json.h"
+#include "agent/probe/helper/volume.h"
+#include "base/files.h"
+#include "drover/users.h"
+
+namespace drover::agent {
+namespace {
+
+nlohmann::json inspect_users(std::span<char*> users) {
+    Accounts accounts;
+    for (const char* user : users)
+        if (auto account = sdk::find_account(user)) accounts[user] = std::move(*account);
+    return accounts_to_json(accounts);
+}
+
+}  // namespace
+}  // namespace drover::agent
+
+int main(int argc, char** argv) {
+    using namespace drover;
+    const std::string_view command = argc > 2 ? argv[1] : "";
+    if (command != "volume" && command != "users") {
+        std::fputs("usage: drover-probe volume PATH | users USER...\n", stderr);
+        return 2;
+    }
+    const auto result =
+        command == "volume" ? agent::inspect_volume(argv[2]) : agent::inspect_users({argv + 2, argv + argc});
+    return write_all(STDOUT_FILENO, dump_json(result) + "\n") ? 0 : 1;
+}

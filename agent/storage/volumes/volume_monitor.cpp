@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/storage/volumes/volume_monitor.h"
+
+#include <filesystem>
+#include <future>
+
+#include "base/log.h"
+#include "base/systemd.h"
+#include "model/volumes.h"
+#include "proto/model/node.pb.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr const char* kVolumeLog = "client.volumes";
+constexpr std::chrono::seconds kProbeInterval(5);
+constexpr size_t kProbesPerRound = 16;  // of available volumes, which take turns if there are more
+constexpr const char* kNotProbedYet = "it has not responded since the agent started";
+
+// Without an expected file system, only systemd can tell that a path is a bare mount point.
+Status check_mount_units(const ProbedVolume& volume) {
+    if (!systemd::runs_as_unit()) return {};
+    for (const auto& mount : systemd::mounts_of(volume.real_path, kProbeNs))
+        if (!mount.active)
+            return make_error(Code::Unavailable, "{} is not mounted. Run on the node: systemctl status {}",
+                              volume.real_path, mount.name);
+    return {};
+}
+
+}  // namespace
+
+VolumeMonitor::VolumeMonitor(boost::asio::io_context& io, Prober& prober, std::string state_dir,
+                             const model::Node& node, std::function<void()> changed)
+    : prober_(prober),
+      state_dir_(std::move(state_dir)),
+      node_id_(node.id()),
+      changed_(std::move(changed)),
+      timer_(io) {
+    if (auto stored = load_volume_states(state_dir_))
+        states_ = std::move(*stored);
+    else
+        log::error(kVolumeLog, "cannot read the volumes' expected file systems; accepting the current ones",
+                   {{"error", stored.error().message()}});
+    set_static(node);
+    for (auto& [key, state] : states_)
+        if (state.is_static) state.fault = kNotProbedYet;
+}
+
+void VolumeMonitor::set_static(const model::Node& node) {
+    const std::lock_guard lock(mutex_);
+    unsaved_ |= std::erase_if(states_, [&](const auto& entry) {
+                    return entry.second.is_static && !node.host_volumes().contains(entry.first);
+                }) > 0;
+    for (const auto& [name, volume] : node.host_volumes()) {
+        auto& state = states_[name];
+        if (!is_same_path(state.path, volume.path())) state = {};
+        state.path = volume.path();
+        state.is_static = true;
+    }
+}
+
+void VolumeMonitor::start() {
+    probe_due_volumes();
+    timer_.expires_after(kProbeInterval);
+    timer_.async_wait([this](const boost::system::error_code& cancelled) {
+        if (!cancelled) start();
+    });
+}
+
+void VolumeMonitor::probe_due_volumes() {
+    const std::lock_guard lock(mutex_);
+    const size_t rounds = 1 + states_.size() / kProbesPerRound;
+    size_t turn = ++round_;
+    for (const auto& [key, state] : states_) {
+        const bool is_due = turn++ % rounds == 0 || !state.fault.empty();
+        if (!is_due || !probing_.insert(key).second) continue;
+        probe_volume(prober_, state.path, [this, key = key, path = state.path](const auto& probed) {
+            static_cast<void>(record(key, path, Change::Refuse, probed));
+            const std::lock_guard finished(mutex_);
+            probing_.erase(key);
+        });
+    }
+}
+
+void VolumeMonitor::check(const std::string& key, const std::string& path, VolumeProbed done) {
+    probe(key, path, Change::Refuse, std::move(done));
+}
+
+void VolumeMonitor::accept(const std::string& key, const std::string& path, VolumeProbed done) {
+    probe(key, path, Change::Accept, std::move(done));
+}
+
+Status VolumeMonitor::accept(const std::string& key) {
+    std::unique_lock lock(mutex_);
+    const auto found = states_.find(key);
+    if (found == states_.end())
+        return make_error(
+            Code::NotFound,
+            "this node has no host volume {:?}; give a static volume's name, or a dynamic volume's full ID",
+            key);
+    const std::string path = found->second.path;
+    lock.unlock();
+    const auto result = std::make_shared<std::promise<Status>>();
+    auto future = result->get_future();
+    accept(key, path,
+           [result](const auto& probed) { result->set_value(probed ? Status() : Status(probed.error())); });
+    if (future.wait_for(std::chrono::nanoseconds(kProbeNs)) == std::future_status::ready) return future.get();
+    return make_error(Code::FailedPrecondition, "{} does not respond", path);
+}
+
+void VolumeMonitor::probe(const std::string& key, const std::string& path, Change change, VolumeProbed done) {
+    const std::lock_guard lock(mutex_);
+    auto& state = states_[key];
+    if (state.path.empty() || change == Change::Accept) state.path = path;
+    probe_volume(prober_, path, [this, key, path, change, done = std::move(done)](const auto& probed) {
+        done(record(key, path, change, probed));
+    });
+}
+
+Result<ProbedVolume> VolumeMonitor::record(const std::string& key, const std::string& path, Change change,
+                                           Result<ProbedVolume> probed) {
+    std::unique_lock lock(mutex_);
+    if (probed && change == Change::Refuse && states_.contains(key) && states_[key].file_system.empty()) {
+        lock.unlock();
+        if (auto mounted = check_mount_units(*probed); !mounted) probed = std::move(mounted).error();
+        lock.lock();
+    }
+    const auto found = states_.find(key);
+    if (found == states_.end() || found->second.path != path) return probed;  // removed or moved meanwhile
+    VolumeState& state = found->second;
+    if (probed) state.real_path = probed->real_path;
+    if (probed && (state.file_system.empty() || change == Change::Accept)) {
+        state.file_system = probed->file_system;
+        unsaved_ = true;
+    }
+    const std::string fault = judge_volume(key, state, probed, node_id_),
+                      before = std::exchange(state.fault, fault);
+    lock.unlock();
+    save();
+    if (fault != before) {
+        if (!fault.empty())
+            log::warn(kVolumeLog, "host volume is unavailable", {{"volume", key}, {"reason", fault}});
+        else if (before != kNotProbedYet)
+            log::info(kVolumeLog, "host volume is available again", {{"volume", key}});
+        changed_();
+    }
+    if (fault.empty()) return probed;
+    return Error(Code::FailedPrecondition, fault);
+}
+
+// After a failure, the next probe tries again.
+void VolumeMonitor::save() {
+    const std::lock_guard saving(save_mutex_);
+    std::unique_lock lock(mutex_);
+    if (!std::exchange(unsaved_, false)) return;
+    const VolumeStates states = states_;
+    lock.unlock();
+    const Status saved = save_volume_states(state_dir_, states);
+    if (saved) return;
+    log::warn(kVolumeLog, "cannot record the volumes' file systems", {{"error", saved.error().message()}});
+    lock.lock();
+    unsaved_ = true;
+}
+
+void VolumeMonitor::probe_nearest(const std::string& path, VolumeProbed done) {
+    probe_volume(prober_, path, [this, path, done = std::move(done)](const Result<ProbedVolume>& probed) {
+        const std::string parent = std::filesystem::path(path).parent_path();
+        if (probed || probed.error().code() != Code::NotFound || parent == path) return done(probed);
+        probe_nearest(parent, done);
+    });
+}
+
+VolumeStates VolumeMonitor::states() const {
+    const std::lock_guard lock(mutex_);
+    return states_;
+}
+
+void VolumeMonitor::forget(const std::string& key) {
+    std::unique_lock lock(mutex_);
+    const auto removed = states_.extract(key);
+    unsaved_ |= !removed.empty();
+    lock.unlock();
+    save();
+    if (removed && !removed.mapped().fault.empty()) changed_();
+}
+
+std::string VolumeMonitor::fault(const std::string& key) const {
+    const std::lock_guard lock(mutex_);
+    const auto found = states_.find(key);
+    return found == states_.end() || found->second.fault == kNotProbedYet ? "" : found->second.fault;
+}
+
+std::vector<std::string> VolumeMonitor::dynamic_volumes() const {
+    const std::lock_guard lock(mutex_);
+    std::vector<std::string> ids;
+    for (const auto& [key, state] : states_)
+        if (!state.is_static) ids.push_back(key);
+    return ids;
+}
+
+void VolumeMonitor::apply(model::Node& node) const {
+    auto& attributes = *node.mutable_attributes();
+    for (auto next = attributes.begin(); next != attributes.end();)
+        next = next->first.starts_with(model::kVolumeFaultPrefix) ? attributes.erase(next) : std::next(next);
+    const std::lock_guard lock(mutex_);
+    for (const auto& [key, state] : states_)
+        if (!state.fault.empty()) attributes[std::string(model::kVolumeFaultPrefix) + key] = state.fault;
+}
+
+}  // namespace drover::agent
