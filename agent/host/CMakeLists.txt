@@ -32,6 +32,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
     config_schema.cpp
     config_template.cpp
     device_client.cpp
+    device_inventory.cpp
     dial.cpp
     driver_client.cpp
     exec_stream.cpp
@@ -59,6 +60,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
 drover_test(NAME agent_host PCH FULL TIMEOUT 600 DEPS agent_host
   SRCS
     config_schema_test.cpp
+    device_inventory_test.cpp
     foreign_plugin_test.cpp
     host_crash_test.cpp
     host_device_test.cpp

@@ -10,11 +10,13 @@
 
 namespace drover::agent {
 
-DeviceClient::DeviceClient(std::string name, boost::asio::io_context& io, std::function<void()> changed)
-    : name_(std::move(name)), io_(io), changed_(std::move(changed)) {}
+DeviceClient::DeviceClient(std::string name, std::string inventory_file, boost::asio::io_context& io,
+                           std::function<void()> changed)
+    : name_(std::move(name)), io_(io), changed_(std::move(changed)), inventory_(std::move(inventory_file)) {}
 
 void DeviceClient::attach(std::shared_ptr<PluginRpc> rpc) {
-    std::lock_guard lock(mutex_);
+    const std::scoped_lock lock(inventory_mutex_, mutex_);
+    inventory_.begin_reports();
     live_ = std::move(rpc);
     may_prepare_ = std::make_shared<std::atomic<bool>>(true);
 }
@@ -35,6 +37,17 @@ void DeviceClient::set_groups(std::vector<sdk::DeviceGroup> groups) {
         std::erase_if(stats_, [&](const auto& entry) { return there.count(entry.first) == 0; });
     }
     changed_();
+}
+
+void DeviceClient::report(const std::vector<sdk::DeviceGroup>* found, const std::string& config) {
+    const std::lock_guard lock(inventory_mutex_);
+    if (!found) inventory_.begin_reports();
+    set_groups(inventory_.complete(found ? *found : DeviceInventory::Groups(), config));
+}
+
+bool DeviceClient::forget_missing(const std::string& device_id) {
+    const std::scoped_lock lock(inventory_mutex_, mutex_);
+    return inventory_.forget(device_id, groups_);
 }
 
 void DeviceClient::add_stats(std::vector<sdk::DeviceGroupStats> stats) {
@@ -96,6 +109,10 @@ void DeviceClient::reserve(std::vector<std::string> device_ids, sdk::DeviceShare
 }
 
 void DeviceClient::clear_fault(const std::string& device_id, Done<void> done) {
+    if (forget_missing(device_id)) {
+        changed_();
+        return run_on(io_, [done = std::move(done)] { done({}); });
+    }
     if (const auto rpc = connection(done)) rpc->device_clear_fault(device_id, std::move(done));
 }
 

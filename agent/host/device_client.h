@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "agent/host/device.h"
+#include "agent/host/device_inventory.h"
 #include "agent/host/plugin_rpc.h"
 
 namespace drover::agent {
@@ -21,12 +22,16 @@ namespace drover::agent {
 class DeviceClient : public DeviceSource {
  public:
     // `changed` is called when groups() has.
-    DeviceClient(std::string name, boost::asio::io_context& io, std::function<void()> changed);
+    DeviceClient(std::string name, std::string inventory_file, boost::asio::io_context& io,
+                 std::function<void()> changed);
 
     // --- for the supervisor
     void attach(std::shared_ptr<PluginRpc> rpc);
     void detach(const PluginRpc& rpc);
     void set_groups(std::vector<sdk::DeviceGroup> groups);  // replaces all
+    // Like set_groups(), but keeps expected devices as unhealthy. Null means that the plugin cannot enumerate
+    // any, which fails no task.
+    void report(const std::vector<sdk::DeviceGroup>* found, const std::string& config);
     void add_stats(std::vector<sdk::DeviceGroupStats> stats);
     // What is known stays, but nothing of it may be given out.
     void set_unhealthy(const std::string& reason);
@@ -47,6 +52,7 @@ class DeviceClient : public DeviceSource {
  private:
     using GroupKey = std::tuple<std::string, std::string, std::string>;
 
+    bool forget_missing(const std::string& device_id);
     // Returns the connection. If the plugin is not running, fails `done` and returns null.
     template <class Callback>
     std::shared_ptr<PluginRpc> connection(Callback& done);
@@ -54,6 +60,9 @@ class DeviceClient : public DeviceSource {
     const std::string name_;
     boost::asio::io_context& io_;
     const std::function<void()> changed_;
+
+    std::mutex inventory_mutex_;  // taken before mutex_
+    DeviceInventory inventory_;
 
     mutable std::mutex mutex_;
     std::shared_ptr<PluginRpc> live_;

@@ -97,7 +97,13 @@ TEST_F(DeviceTest, HealthAndPresenceAreFollowed) {
     ASSERT_TRUE(eventually([&] { return healthy() == 1; }));
     EXPECT_EQ(groups()[0].devices[0].health_description, "too hot");
     ASSERT_TRUE(write_file(dir_ + "/state", "-d0\n", 0644));
-    ASSERT_TRUE(eventually([&] { return groups()[0].devices.size() == 1; }));
+    ASSERT_TRUE(eventually([&] {
+        return groups()[0].devices.back().health_description.starts_with("the device is no longer present");
+    }));
+    Answer<void> forgotten;
+    host_->devices().at(0)->clear_fault("d0", forgotten.done());
+    ASSERT_TRUE(forgotten.get());
+    EXPECT_EQ(groups()[0].devices.size(), 1u);
     EXPECT_TRUE(eventually([&] { return changes >= 4; }));
 }
 

@@ -285,7 +285,8 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         release_names(claimant, "", name, fmt::format("its plugin is now the device plugin \"{}\"", name));
         auto& slot = devices_[name];
         if (!slot) {
-            slot = std::make_shared<DeviceClient>(name, io_, [weak = weak_from_this()] {
+            const auto inventory = join_path(options_.state_dir, "devices-" + hash_text(name));
+            slot = std::make_shared<DeviceClient>(name, inventory, io_, [weak = weak_from_this()] {
                 if (auto self = weak.lock())
                     run_on(self->notify_, [news = self->device_news_] { news->tell(0); });
             });

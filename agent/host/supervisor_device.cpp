@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // PluginSupervisor, the part for device plugins: their two streams. Nothing of a task depends on such a plugin, so
 // its death only makes its devices unhealthy until it is back.
+#include <google/protobuf/text_format.h>
+
 #include "agent/host/plugin_supervisor.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "plugin-sdk/wire/device_wire.h"
 #include "proto/model/model.pb.h"
 
@@ -13,6 +16,12 @@ namespace {
 constexpr int64_t kStatsIntervalNs = kSecond;
 // What plugins of Nomad's SDK answer when their own config switches them off.
 constexpr std::string_view kDisabled = "device is not enabled";
+
+std::string device_config_id(const PluginSupervisor::Spec& spec) {
+    std::string text;  // the text format sorts maps
+    if (spec.config) google::protobuf::TextFormat::PrintToString(*spec.config, &text);
+    return hash_text(text + join(spec.args, "\n"));
+}
 
 }  // namespace
 
@@ -44,7 +53,7 @@ void PluginSupervisor::take_devices(std::vector<sdk::DeviceGroup> groups) {
         devices_->set_groups({});
         return lost(fmt::format("bad fingerprint: {}", sound.error().message()), Retry::No);
     }
-    devices_->set_groups(std::move(groups));
+    devices_->report(&groups, device_config_id(spec_));
     if (!device_stats_) open_device_stats();
     if (!std::exchange(settled_, true)) host_.settled(*this);
 }
@@ -64,7 +73,7 @@ void PluginSupervisor::open_device_stats() {
 
 // The plugin has nothing to look after on this machine: it is not asked again, and need not run.
 void PluginSupervisor::no_devices(const std::string& why) {
-    devices_->set_groups({});
+    devices_->report(nullptr, device_config_id(spec_));
     log::info(kDeviceLog, "shutting down a device plugin that has no devices",
               {{"plugin", key_}, {"reason", why}});
     attempt_timer_.cancel();

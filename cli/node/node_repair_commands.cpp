@@ -27,7 +27,7 @@ int node_device_clear(Invocation& in) {
     model::DeviceClearRequest request;
     request.set_device_id(in.args[0]);
     return send_repair(in, "/v1/client/device/clear", request, "clearing the device's fault",
-                       fmt::format("Device {:?} is healthy", in.args[0]));
+                       fmt::format("Device {:?} is healthy, or was missing and is forgotten", in.args[0]));
 }
 
 int node_volume_accept(Invocation& in) {
@@ -48,7 +48,8 @@ std::vector<Command> node_repair_commands() {
          .usage = "[options] <device-id>",
          .description =
              "Clears a recorded fault, such as a GPU's Xid error, and abandons a release that keeps "
-             "failing. Reset, repair or wipe the device first.",
+             "failing. Reset, repair or wipe the device first. If the device is missing, the node stops "
+             "expecting it.",
          .flags = {{"node-id", kText, "The node's name or ID prefix. Default: the addressed agent's node."}},
          .args = {1, 1},
          .run = node_device_clear},

@@ -17,6 +17,14 @@ const sdk::Schema<AmdConfig>& amd_schema() {
     return out;
 }
 
+// The display GPUs of Ryzen processors. Those that are built for compute, such as gfx1151, are left out.
+bool is_integrated(std::string_view architecture) {
+    constexpr std::string_view kIntegrated[] = {"gfx902",  "gfx909",  "gfx90c",  "gfx1033",
+                                                "gfx1035", "gfx1036", "gfx1037", "gfx1103",
+                                                "gfx1150", "gfx1152", "gfx1153"};
+    return std::ranges::count(kIntegrated, architecture) > 0;
+}
+
 template <class Group>
 std::vector<Group> amd_groups(std::map<std::string, Group> by_name) {
     std::vector<Group> out;
@@ -97,13 +105,10 @@ void AmdDevice::make_partitions(std::vector<Card>& nodes) {
 }
 
 Status AmdDevice::scan() {
-    if (cards_.empty() && !path_exists(root_ + kComputeNodes))
+    if (!smi_ && !path_exists(root_ + kComputeNodes))
         return make_error(Code::NotFound, "no AMD driver: there is no {}", kComputeNodes);
     if (!smi_) smi_.emplace(root_);
-    for (auto& [id, card] : cards_) {
-        card.device.healthy = false;
-        card.device.health_description = "the kernel no longer lists it";
-    }
+    cards_.clear();
     // The kernel reports a partition's index as the PCI function, which is the lowest three bits.
     std::map<uint64_t, std::vector<Card>> by_slot;
     for (const auto& node : sysfs::names(root_ + kComputeNodes))
@@ -113,10 +118,6 @@ Status AmdDevice::scan() {
         if (nodes.size() > 1 &&
             (nodes[0].device.id == nodes[1].device.id || std::ranges::count(nodes, 0, &Card::memory_mb) > 0))
             make_partitions(nodes);
-        // Forget the devices from before the card was repartitioned.
-        std::erase_if(cards_, [&now = nodes.front()](const auto& old) {
-            return old.second.device.pci_bus_id == now.device.pci_bus_id && old.second.name != now.name;
-        });
         for (const Card& card : nodes) {
             const auto ignores = [&id = card.device.id](const std::string& ignored) {
                 return id == ignored || id.starts_with(ignored + "-p");
@@ -141,6 +142,8 @@ Result<std::vector<sdk::DeviceGroup>> AmdDevice::fingerprint() {
         memory_mb = std::min(memory_mb, card.memory_mb);
         group.sharing.memory_mb = config_.share_memory ? memory_mb : 0;
         group.attributes["architecture"] = {card.architecture, ""};
+        if (card.is_partition || is_integrated(card.architecture))
+            group.attributes["kind"] = {std::string(card.is_partition ? "partition" : "integrated"), ""};
         if (memory_mb > 0) group.attributes["memory"] = sdk::with_unit(memory_mb, sdk::unit::kMiB);
         group.devices.push_back(card.device);
     }

@@ -47,8 +47,7 @@ class AmdDevice final : public sdk::DevicePlugin {
     std::mutex mutex_;
     AmdConfig config_;
     std::optional<AmdSmi> smi_;
-    // The cards found so far, by ID. A card that disappears stays here and is reported as unhealthy.
-    std::map<std::string, Card> cards_;
+    std::map<std::string, Card> cards_;  // of the last scan, by ID
 };
 
 }  // namespace drover::devices

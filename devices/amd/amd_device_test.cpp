@@ -43,7 +43,7 @@ TEST_F(Amd, ReportsGpusAndSkipsOtherTopologyNodes) {
     ASSERT_TRUE(remove_tree(root_ + "/sys/class/kfd/kfd/topology/nodes/2"));
     const auto later = device_.fingerprint();
     EXPECT_FALSE(later->front().devices.at(0).healthy);
-    EXPECT_EQ(later->front().devices.at(1).health_description, "the kernel no longer lists it");
+    EXPECT_EQ(later->front().devices.size(), 1u);
     EXPECT_EQ(device_.reserve({"GPU-0000000000000001"}).error().code(), Code::FailedPrecondition);
 }
 
@@ -87,6 +87,14 @@ TEST_F(Amd, EachPartitionIsADevice) {
     EXPECT_TRUE(reserved.env.empty());
     put("/sys/class/drm/renderD128/device/ras/umc_err_count", "ue: 3\n");
     EXPECT_FALSE(device_.reserve({id}));
+}
+
+TEST_F(Amd, MarksADisplayGpu) {
+    add_card(1, 1);
+    EXPECT_FALSE(device_.fingerprint()->at(0).attributes.contains("kind"));
+    put("/sys/class/kfd/kfd/topology/nodes/1/properties",
+        "simd_count 4\ndrm_render_minor 128\ngfx_target_version 100306\n");
+    EXPECT_EQ(device_.fingerprint()->at(0).attributes.at("kind").text(), "integrated");
 }
 
 TEST_F(Amd, CardsOfDifferentSizesAreDifferentGroups) {

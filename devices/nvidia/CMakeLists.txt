@@ -10,6 +10,7 @@ drover_plugin(NAME drover-device-nvidia ROOM devices DEPS base cdi plugin-sdk LI
     mps.cpp
     nvidia_device.cpp
     nvml.cpp
+    start_probe.cpp
 )
 
 # NVIDIA's library with the GPUs that a file tells of, under its real name; the plugin loads it as it would the real one.
@@ -30,5 +31,6 @@ drover_test(NAME device_nvidia DEPS base cdi plugin-sdk LIBS ${CMAKE_DL_LIBS}
     nvidia_device.cpp
     nvidia_device_test.cpp
     nvml.cpp
+    start_probe.cpp
 )
 add_dependencies(device_nvidia_test drover_fake_nvml)

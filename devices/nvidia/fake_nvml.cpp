@@ -5,7 +5,7 @@
 // supported. `error=15` makes a GPU answer nothing but that; a line "driver error=9" the whole library.
 // `nvlink=40,41` are the buses at the other ends of a GPU's links, `processes=PID:MIB,...` what runs on it.
 // When `xid=79` appears in a line it is an event, once. "driver hang=1" keeps whoever counts the GPUs waiting
-// while it stands there.
+// while it stands there. `upgraded=1` on the first GPU fails only new processes.
 #include <cstdlib>
 #include <deque>
 #include <fstream>
@@ -121,7 +121,8 @@ extern "C" {
 int nvmlInit_v2() {
     std::lock_guard lock(mutex);
     read();
-    return broken;
+    constexpr int kVersionMismatch = 18;
+    return !gpus.empty() && gpus[0]->values.contains("upgraded") ? kVersionMismatch : broken;
 }
 int nvmlShutdown() {
     return kSuccess;
@@ -129,6 +130,7 @@ int nvmlShutdown() {
 const char* nvmlErrorString(int code) {
     if (code == 9) return "Driver Not Loaded";
     if (code == 15) return "GPU is lost";
+    if (code == 18) return "Driver/library version mismatch";
     return "an error of the stand-in";
 }
 int nvmlSystemGetDriverVersion(char* out, unsigned length) {
@@ -239,6 +241,9 @@ int nvmlDeviceGetGpuFabricInfo(void* d, nvml::FabricInfo* out) {
     return number(d, "fabric_state", &out->state);
 }
 int nvmlDeviceGetGpuFabricInfoV(void* d, nvml::FabricInfoV2* out) {
+    if (out->version == 0x03000028 &&
+        number(d, "fabric_summary", &reinterpret_cast<nvml::FabricInfoV3*>(out)->summary) == kSuccess)
+        return nvmlDeviceGetGpuFabricInfo(d, &out->info);
     if (out->version != 0x02000024) return kInvalid;
     if (int rc = number(d, "fabric_health", &out->health_mask)) return rc;
     return nvmlDeviceGetGpuFabricInfo(d, &out->info);

@@ -46,7 +46,8 @@ Severity XidPolicy::severity(int64_t xid) const {
 bool awaits_reset(const Gpu& gpu) {
     using Recovery = Gpu::Recovery;
     return gpu.recovery == Recovery::Reset || gpu.recovery == Recovery::Reboot ||
-           gpu.recovery == Recovery::DrainAndReset;
+           gpu.recovery == Recovery::DrainAndReset || gpu.recovery == Recovery::ResetBus ||
+           gpu.recovery == Recovery::RebootSystem;
 }
 
 // None of these is fatal: an error that affects all running work also raises a fatal Xid.
@@ -55,11 +56,18 @@ GpuHealth current_health(const Gpu& gpu) {
         return {Severity::Drain, "remapping a faulty memory row has failed; run NVIDIA's field diagnostics"};
     if (gpu.uncorrected_errors > 0)
         return {Severity::Drain, "its memory has ECC errors that could not be corrected; reset it"};
-    if (gpu.recovery == Gpu::Recovery::Reboot)
+    if (gpu.recovery == Gpu::Recovery::Reboot || gpu.recovery == Gpu::Recovery::RebootSystem)
         return {Severity::Drain, "the driver requests a reboot of the machine"};
     if (awaits_reset(gpu)) return {Severity::Drain, "the driver requests a reset of the GPU"};
     if (gpu.recovery == Gpu::Recovery::Imex)
         return {Severity::Drain, "the driver requests a recovery of the IMEX domain; check nvidia-imex"};
+    if (gpu.recovery && gpu.recovery != Gpu::Recovery::None)
+        return {Severity::Drain, fmt::format("the driver requests recovery action {}; see `nvidia-smi -q`",
+                                             static_cast<int>(*gpu.recovery))};
+    if (gpu.lacks_instances)
+        return {
+            Severity::Drain,
+            "MIG mode is on, but there are no instances; create them with `nvidia-smi mig`, or turn it off"};
     if (!gpu.fabric_error.empty())
         return {Severity::Drain, fmt::format("the NVLink fabric is not ready ({}); check the fabric manager",
                                              gpu.fabric_error)};

@@ -12,6 +12,7 @@ namespace {
 
 constexpr char kVendor[] = "nvidia", kType[] = "gpu";
 constexpr std::chrono::seconds kScanTimeout(30);  // after which the driver counts as hung
+constexpr int64_t kPollsPerStartProbe = 12;
 
 const sdk::Schema<NvidiaConfig>& schema() {
     using C = NvidiaConfig;
@@ -46,6 +47,7 @@ std::map<std::string, sdk::Attribute> attributes(const Gpu& gpu, const std::stri
     add("cores_clock", gpu.cores_clock_mhz, sdk::unit::kMHz);
     add("memory_clock", gpu.memory_clock_mhz, sdk::unit::kMHz);
     add("pci_bandwidth", gpu.pci_mb_per_s, sdk::unit::kMBPerSecond);
+    if (gpu.mig) out["kind"] = {std::string("partition"), ""};
     state("display_state", gpu.display);
     state("persistence_mode", gpu.persistence);
     if (gpu.compute_capability) out["compute_capability"] = {*gpu.compute_capability, ""};
@@ -193,6 +195,7 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
     std::map<std::string, int64_t> smallest_mib;
     std::map<std::string, std::string> cdi_errors;
     if (now.cdi) cdi_errors = gpu_cdi_errors(all_gpus(seen), root_);
+    const auto start_fault = start_probe_.fault(kPollsPerStartProbe * now.fingerprint_period.count());
     for (const auto& entry : seen.gpus) {
         const Gpu& gpu = entry.gpu;
         sdk::DeviceGroup& group = group_of(groups, group_name(gpu, seen, now));
@@ -205,6 +208,7 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
             group.sharing = sharing_of(gpu, now);
         }
         auto health = entry.health();
+        if (!start_fault.empty()) health.escalate({Severity::Drain, start_fault});
         if (cdi_errors.contains(gpu.uuid)) health.escalate({Severity::Drain, cdi_errors.at(gpu.uuid)});
         group.devices.push_back({.id = gpu.uuid,
                                  .healthy = health.healthy(),

@@ -9,6 +9,7 @@
 #include <mutex>
 
 #include "devices/nvidia/gpu_watch.h"
+#include "devices/nvidia/start_probe.h"
 #include "drover/config.h"
 #include "drover/device.h"
 
@@ -30,8 +31,9 @@ struct NvidiaConfig {
 
 class NvidiaDevice final : public sdk::DevicePlugin {
  public:
-    // `root` is prepended to host paths, so that tests can supply fake ones.
-    explicit NvidiaDevice(std::string root = "") : root_(std::move(root)) {}
+    NvidiaDevice() : start_probe_("/proc/self/exe") {}
+    // For tests: `root` is prepended to host paths, and no process is started.
+    explicit NvidiaDevice(std::string root) : root_(std::move(root)), start_probe_("") {}
 
     std::string name() const override { return "nvidia-gpu"; }
     std::string version() const override { return "1.2.0"; }
@@ -54,6 +56,7 @@ class NvidiaDevice final : public sdk::DevicePlugin {
 
     const std::string root_;
     const std::shared_ptr<GpuWatch> watch_ = std::make_shared<GpuWatch>(root_);
+    StartProbe start_probe_;
     mutable std::mutex mutex_;
     NvidiaConfig config_;
     std::optional<GpuScan> last_look_;  // while the driver works

@@ -300,9 +300,19 @@ TEST_F(Nvidia, AnUnhealthyRouteOrAnImexRecoveryDrainsTheGpu) {
     // 154: only the route is unhealthy. 169: only the bandwidth is degraded.
     EXPECT_EQ(
         states_with({"fabric_state=3 fabric_health=154", "fabric_state=3 fabric_health=169", "recovery=5"}),
-        "dhd");
+        "ddd");
     EXPECT_THAT(first_group().devices[0].health_description, HasSubstr("a route is unhealthy"));
     EXPECT_THAT(first_group().devices[2].health_description, HasSubstr("IMEX"));
+}
+
+TEST_F(Nvidia, EveryRecoveryActionAndFabricSummaryButTheHealthyOneWithholdsTheGpu) {
+    for (int number = 0; number < 12; ++number) {
+        EXPECT_EQ(states_with({fmt::format("recovery={}", number)}), number == 0 ? "h" : "d") << number;
+        EXPECT_EQ(states_with({fmt::format("fabric_state=3 fabric_summary={}", number)}),
+                  number <= 1 ? "h" : "d")
+            << number;
+    }
+    EXPECT_EQ(states_with({"mig=1", "fabric_state=3 fabric_health=170"}), "dh");
 }
 
 TEST_F(Nvidia, AMissingCdiMountDrainsTheGpuUntilItReturns) {

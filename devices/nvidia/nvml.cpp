@@ -265,13 +265,23 @@ Result<unsigned> Nvml::count() const {
 }
 
 void Nvml::Library::read_fabric(Device device, Gpu& gpu) const {
-    nvml::FabricInfoV2 report;
+    nvml::FabricInfoV3 newest;
+    nvml::FabricInfoV2& report = newest.base;
     nvml::FabricInfo& info = report.info;
-    if (!fabric_v2 || fabric_v2(device, &report) != kSuccess) {
-        report = nvml::FabricInfoV2();  // older drivers report no health
-        if (!fabric || fabric(device, &info) != kSuccess) return;
-    }
-    if (info.state == 0) return;
+    const auto ask = [&] {
+        if (fabric_v2 && fabric_v2(device, &report) == kSuccess) return true;
+        newest = {nvml::FabricInfoV2()};
+        return false;
+    };
+    bool known = ask();
+    if (!known) known = ask();                                        // with version 2
+    if (!known) known = fabric && fabric(device, &info) == kSuccess;  // older drivers report no health
+    if (!known || info.state == 0) return;
+    if (newest.summary > nvml::kFabricHealthy)
+        gpu.fabric_error =
+            newest.summary == nvml::kFabricLimited ? "its capacity is limited" : "it is unhealthy";
+    if ((report.health_mask & nvml::kBandwidthBits) == nvml::kBandwidthDegraded)
+        gpu.fabric_error = "its bandwidth is degraded";
     if ((report.health_mask & nvml::kRouteHealthBits) == nvml::kRouteUnhealthy)
         gpu.fabric_error = "a route is unhealthy";
     if (info.state != nvml::kFabricCompleted) {
@@ -362,8 +372,11 @@ Result<std::vector<Gpu>> Nvml::at(unsigned index) const {
     if (int rc = library_->by_index(index, &device); rc != kSuccess) return library_->error("GPU", rc);
     library_->watch(device, whole.pci_bus_id);
     unsigned on = 0, later = 0;
-    if (library_->mig_mode && library_->mig_mode(device, &on, &later) == kSuccess && on != 0)
-        return library_->instances(device, whole);
+    if (library_->mig_mode && library_->mig_mode(device, &on, &later) == kSuccess && on != 0) {
+        DROVER_TRY(auto instances, library_->instances(device, whole));
+        if (!instances.empty()) return instances;
+        whole.lacks_instances = true;
+    }
     return std::vector<Gpu>{std::move(whole)};
 }
 

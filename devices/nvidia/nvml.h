@@ -18,7 +18,16 @@ namespace drover::devices {
 // A GPU, or one MIG instance of it. What the driver does not tell about this model is absent.
 struct Gpu {
     // The recovery action that the driver requests, with NVML's numbers.
-    enum class Recovery { None = 0, Reset = 1, Reboot = 2, DrainPeers = 3, DrainAndReset = 4, Imex = 5 };
+    enum class Recovery {
+        None = 0,
+        Reset = 1,
+        Reboot = 2,
+        DrainPeers = 3,
+        DrainAndReset = 4,
+        Imex = 5,
+        ResetBus = 6,
+        RebootSystem = 7
+    };
     struct Instance {
         int64_t gpu = 0, compute = 0;
         friend bool operator==(const Instance&, const Instance&) = default;
@@ -41,6 +50,7 @@ struct Gpu {
     bool remap_failed = false;       // of faulty memory rows
     std::optional<Recovery> recovery = {};
     int64_t uncorrected_errors = 0;  // of its memory, since the driver was loaded or the GPU reset
+    bool lacks_instances = false;    // although MIG mode is on
     friend bool operator==(const Gpu&, const Gpu&) = default;
 };
 
@@ -70,7 +80,7 @@ class Nvml {
 
     Result<std::string> driver_version() const;
     Result<unsigned> count() const;
-    // The GPU at this place, or its MIG instances where MIG is on (none: it is not divided yet).
+    // The GPU at this place, or its MIG instances if it has any.
     Result<std::vector<Gpu>> at(unsigned index) const;
     Result<GpuUsage> usage(const Gpu& gpu) const;
     // Those since the last call, of the GPUs that at() has seen.

@@ -36,7 +36,13 @@ struct FabricInfoV2 {
     FabricInfo info = {};
     unsigned health_mask = 0;
 };
-static_assert(sizeof(FabricInfoV2) == 36);
+struct FabricInfoV3 {
+    FabricInfoV2 base = {.version = 3u << 24 | sizeof(FabricInfoV3)};
+    unsigned char summary = 0;  // 0: not supported
+};
+static_assert(sizeof(FabricInfoV2) == 36 && sizeof(FabricInfoV3) == 40);
+constexpr unsigned kFabricHealthy = 1, kFabricLimited = 3;           // summaries
+constexpr unsigned kBandwidthBits = 0x3, kBandwidthDegraded = 0x1;   // in the health mask
 constexpr unsigned kRouteHealthBits = 0x30, kRouteUnhealthy = 0x10;  // in the health mask
 struct FieldValue {
     unsigned field, scope;

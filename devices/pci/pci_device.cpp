@@ -29,10 +29,7 @@ Status PciDevice::set_config(std::string_view msgpack) {
 }
 
 void PciDevice::scan() {
-    for (auto& [key, match] : found_) {
-        match.device.healthy = false;
-        match.device.health_description = "the device is no longer present";
-    }
+    found_.clear();
     // Maps each device file and RuleMatch::exclusive key to the first device that uses it, to detect
     // overlaps.
     std::map<std::string, std::string> taken;

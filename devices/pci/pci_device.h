@@ -32,8 +32,7 @@ class PciDevice final : public sdk::DevicePlugin {
     const std::string root_;
     std::mutex mutex_;
     PciConfig config_;
-    // The devices found so far, keyed by rule index and device ID. A device that disappears stays here
-    // and is reported as unhealthy.
+    // The devices of the last scan, keyed by rule index and device ID.
     std::map<std::pair<size_t, std::string>, RuleMatch> found_;
 };
 

@@ -65,13 +65,15 @@ TEST_F(Pci, ACharacterDeviceHasTheLocalityOfItsController) {
     ASSERT_TRUE(rules({Rule{{"name", "ftdi/serial/ft232"}, {"paths", sdk::Value::List{"/dev/ttyUSB*"}}}}));
     EXPECT_EQ(devices(), "ft232 /dev/ttyUSB0 at 0000:02:00.0: ok\n");
     ::unlink((root_ + "/dev/ttyUSB0").c_str());
-    EXPECT_EQ(devices(), "ft232 /dev/ttyUSB0 at 0000:02:00.0: the device is no longer present\n");
+    EXPECT_EQ(devices(), "");
 }
 
 TEST_F(Pci, RdmaAdaptersShareTheConnectionManager) {
     for (const int i : {1, 2}) {
         const auto address = fmt::format("0000:0{}:00.0", i);
         add_card(address, "0x15b3", "mlx5_core", i);
+        put(fmt::format("/sys/bus/pci/devices/{}/infiniband_mad/umad/uevent", address),
+            fmt::format("DEVNAME=infiniband/umad{}\n", i));
         put(fmt::format("/sys/bus/pci/devices/{}/infiniband_verbs/uverbs{}/uevent", address, i),
             fmt::format("DEVNAME=infiniband/uverbs{}\n", i));
     }

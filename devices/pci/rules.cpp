@@ -53,6 +53,9 @@ std::vector<RuleMatch> pci_matches(const PciRule& rule, const std::string& root)
         match.device.id = match.device.pci_bus_id = match.exclusive = address;
         if (driver != "vfio-pci") {
             add_nodes_below(dir, 0, match.nodes);
+            std::erase_if(match.nodes, [](const std::string& path) {  // these manage the whole fabric
+                return path.starts_with("/dev/infiniband/umad") || path.starts_with("/dev/infiniband/issm");
+            });
             continue;
         }
         // This file grants access to the whole IOMMU group.

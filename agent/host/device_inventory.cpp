@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+// The file has the configuration's identifier, a newline, and a FingerprintResponse.
+#include "agent/host/device_inventory.h"
+
+#include <algorithm>
+
+#include "base/files.h"
+#include "base/log.h"
+#include "plugin-sdk/wire/device_wire.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr const char* kInventoryLog = "client.device_mgr";
+constexpr const char* kDeviceMissing =
+    "the device is no longer present; if it was removed on purpose, run `drover node device clear`";
+constexpr size_t kMissingDevicesMax = 1024;
+
+// Also finds a device whose group was renamed, and with `or_its_card`, a GPU that was repartitioned.
+bool lists_device(const DeviceInventory::Groups& groups, const sdk::DeviceGroup& own,
+                  const sdk::Device& device, bool or_its_card) {
+    for (const auto& group : groups) {
+        if (group.vendor != own.vendor || group.type != own.type) continue;
+        for (const auto& other : group.devices) {
+            const bool same_card = other.pci_bus_id == device.pci_bus_id;
+            if (other.id == device.id && (same_card || group.name == own.name)) return true;
+            if (or_its_card && same_card && !device.pci_bus_id.empty()) return true;
+        }
+    }
+    return false;
+}
+
+void add_to_group(DeviceInventory::Groups& groups, const sdk::DeviceGroup& own, sdk::Device device) {
+    for (auto& group : groups)
+        if (group.vendor == own.vendor && group.type == own.type && group.name == own.name)
+            return group.devices.push_back(std::move(device));
+    groups.emplace_back(own).devices = {std::move(device)};
+}
+
+void erase_device(DeviceInventory::Groups& groups, const std::string& name, const std::string& id) {
+    for (auto& group : groups)
+        if (group.name == name)
+            std::erase_if(group.devices, [&](const sdk::Device& device) { return device.id == id; });
+    std::erase_if(groups, [](const sdk::DeviceGroup& group) { return group.devices.empty(); });
+}
+
+}  // namespace
+
+DeviceInventory::DeviceInventory(std::string file) : file_(std::move(file)) {
+    const auto bytes = read_file(file_);
+    if (!bytes && bytes.error().code() == Code::NotFound) return;
+    const size_t end = bytes ? bytes->find('\n') : std::string::npos;
+    sdk::wire::devicepb::FingerprintResponse stored;
+    if (end == std::string::npos || !stored.ParseFromString(bytes->substr(end + 1)) ||
+        !sdk::wire::check_groups(sdk::wire::from_proto(stored))) {
+        log::warn(kInventoryLog, "cannot read the expected devices; expecting the current ones",
+                  {{"file", file_}});
+        return;
+    }
+    config_ = bytes->substr(0, end);
+    expected_ = sdk::wire::from_proto(stored);
+}
+
+DeviceInventory::Groups DeviceInventory::complete(const Groups& found, const std::string& config) {
+    if (std::exchange(config_, config) != config) unsaved_ |= !std::exchange(expected_, {}).empty();
+    Groups expected, all = found;
+    std::set<std::string> seen;
+    for (const auto& group : found)
+        for (auto device : group.devices) {
+            // An entry that never worked and has no address may be a placeholder with a made-up ID.
+            if (!device.healthy && device.pci_bus_id.empty() &&
+                !lists_device(expected_, group, device, false))
+                continue;
+            seen.insert(device.id);
+            device.healthy = true;  // in the inventory, this means present
+            device.draining = false;
+            device.health_description.clear();
+            add_to_group(expected, group, std::move(device));
+        }
+    size_t missing = 0;
+    for (const auto& group : expected_)
+        for (auto device : group.devices) {
+            if (lists_device(found, group, device, group.type == "gpu") || ++missing > kMissingDevicesMax)
+                continue;
+            device.healthy = false;
+            device.health_description = kDeviceMissing;
+            add_to_group(expected, group, device);
+            device.draining = !seen_.contains(device.id);
+            if (!device.draining) seen.insert(device.id);
+            add_to_group(all, group, std::move(device));
+        }
+    seen_ = std::move(seen);
+    unsaved_ |= expected != expected_;
+    expected_ = std::move(expected);
+    if (unsaved_) save();
+    return all;
+}
+
+bool DeviceInventory::forget(const std::string& id, Groups& groups) {
+    const auto misses = [&](const sdk::DeviceGroup& group) {
+        return std::ranges::any_of(
+            group.devices, [&](const sdk::Device& device) { return device.id == id && !device.healthy; });
+    };
+    const auto own = std::ranges::find_if(expected_, misses);
+    if (own == expected_.end()) return false;
+    const std::string name = own->name;
+    for (auto* list : {&groups, &expected_}) erase_device(*list, name, id);
+    save();
+    return true;
+}
+
+// After a failure, the next report tries again.
+void DeviceInventory::save() {
+    sdk::wire::devicepb::FingerprintResponse stored;
+    sdk::wire::to_proto(expected_, &stored);
+    const auto saved = write_file_durable(file_, config_ + "\n" + stored.SerializeAsString());
+    unsaved_ = !saved;
+    if (!saved)
+        log::warn(kInventoryLog, "cannot record the expected devices", {{"error", saved.error().message()}});
+}
+
+}  // namespace drover::agent
