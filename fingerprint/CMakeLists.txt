@@ -17,6 +17,7 @@ drover_room(NAME fingerprint PCH FULL DEPS base proto cgroup http oneshot LIBS P
     network.cpp
     nomad.cpp
     oneshot_plugins.cpp
+    rdma.cpp
     registry.cpp
     retry.cpp
     signals.cpp
@@ -28,4 +29,5 @@ drover_test(NAME fingerprint PCH FULL DEPS fingerprint http_testing
     clouds_test.cpp
     fingerprint_test.cpp
     machine_test.cpp
+    rdma_test.cpp
 )

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "fingerprint/detector.h"
+#include "fingerprint/rdma.h"
 #include "model/status.h"
 
 namespace drover::fingerprint {
@@ -144,7 +145,9 @@ Result<std::shared_ptr<const model::Node>> node_from(const agentconfig::AgentCon
 bool refresh(const agentconfig::AgentConfig& config, model::Node& node) {
     const Input input{config, "", ""};
     model::Node now;
-    if (!is_wanted(input, "hugepages") || !detect_hugepages(input, now)) return false;
+    *now.mutable_attributes() = node.attributes();
+    for (const Detector& detector : {Detector{"hugepages", detect_hugepages}, Detector{"rdma", detect_rdma}})
+        if (is_wanted(input, std::string(detector.name)) && !detector.run(input, now)) return false;
     bool changed = false;
     for (const auto& [key, value] : now.attributes())
         changed |= std::exchange((*node.mutable_attributes())[key], value) != value;

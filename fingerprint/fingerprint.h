@@ -30,7 +30,8 @@ Result<std::shared_ptr<const model::Node>> node_from(const agentconfig::AgentCon
                                                      const std::string& data_dir,
                                                      Clouds clouds = Clouds::Skip);
 
-// Looks again at what an operator changes on a running machine: huge pages. True when the node has changed.
+// Looks again at what changes on a running machine: huge pages and RDMA ports. True when the node has
+// changed.
 bool refresh(const agentconfig::AgentConfig& config, model::Node& node);
 
 // "v1:<number>" over all that is not unique to the node: to be computed again when attributes have changed.

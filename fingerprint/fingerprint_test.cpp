@@ -168,6 +168,14 @@ TEST(Fingerprint, DetectorsReadPreparedTrees) {
     EXPECT_EQ(node.attributes().at("os.version"), "24.04");
     EXPECT_EQ(node.attributes().at("unique.host_id"), "3d1219c7-c4c5-404a-aa1f-6d2a48adfda4");
     EXPECT_EQ(node.attributes().at("memory.totalbytes"), "25276518400");
+    const auto gpu = root + "/proc/driver/nvidia/gpus/0009:01:00.0",
+               numa = root + "/sys/devices/system/node/node2";
+    ASSERT_TRUE(make_dirs(gpu) && make_dirs(numa) &&
+                write_file(gpu + "/numa_status", "Node: 2\nStatus: online\n"));
+    ASSERT_TRUE(write_file(numa + "/meminfo", "Node 2 MemTotal:   24684000 kB\n"));
+    ASSERT_TRUE(detect_memory(input, node));
+    EXPECT_EQ(node.attributes().at("memory.totalbytes"), "102400");
+    EXPECT_EQ(node.attributes().at("unique.gpu.memory_node.0009:01:00.0"), "2");
     ASSERT_TRUE(write_file(root + "/proc/meminfo", "garbage"));
     EXPECT_FALSE(detect_memory(input, node));
     std::string cores;  // more than a MiB of them

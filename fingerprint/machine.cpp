@@ -128,10 +128,34 @@ class Topology {
         }
     }
 
+    std::string kind_info(int kind, std::string_view name) const {
+        unsigned count = 0;
+        hwloc_info_s* infos = nullptr;
+        hwloc_cpukinds_get_info(topology_, static_cast<unsigned>(kind), nullptr, nullptr, &count, &infos, 0);
+        for (unsigned i = 0; i < count; ++i)
+            if (name == infos[i].name) return infos[i].value;
+        return "";
+    }
+
+    // Performance cores form several kinds if some of them are slightly faster than the rest.
+    bool is_about_as_fast(int kind, int fastest) const {
+        if (kind_info(kind, "CoreType") != kind_info(fastest, "CoreType")) return false;
+        bool known = false;
+        for (const char* measure : {"LinuxCapacity", "FrequencyMaxMHz"}) {
+            const auto own = parse_int(kind_info(kind, measure)),
+                       top = parse_int(kind_info(fastest, measure));
+            if (!own || !top) continue;
+            if (*own < *top - *top / 10) return false;
+            known = true;
+        }
+        return known;
+    }
+
     // Marks the efficiency cores of a hybrid processor. hwloc lists the fastest kind of core last.
     void mark_efficient(Machine* out) const {
         const int kinds = hwloc_cpukinds_get_nr(topology_, 0);
         for (int kind = 0; kind + 1 < kinds; ++kind) {
+            if (is_about_as_fast(kind, kinds - 1)) continue;
             int efficiency = -1;
             const auto set = hwloc_bitmap_alloc();
             if (hwloc_cpukinds_get_info(topology_, static_cast<unsigned>(kind), set, &efficiency, nullptr,

@@ -6,17 +6,39 @@
 
 namespace drover::fingerprint {
 
+namespace {
+
+// Returns the number that follows `label` in a file of the kernel.
+std::optional<int64_t> labelled_number(const Input& input, const std::string& file, std::string_view label) {
+    for (const auto& line : split(read_line(input, file), '\n'))
+        if (const size_t at = line.find(label); at != std::string::npos)
+            return parse_int(trim(replace_all(line.substr(at + label.size()), "kB", "")));
+    return std::nullopt;
+}
+
+// On Grace and POWER9, a GPU's memory is a NUMA node without CPUs. Publishes each one, and returns their
+// size.
+int64_t detect_gpu_memory_nodes(const Input& input, model::Node& node) {
+    const std::string gpus = "/proc/driver/nvidia/gpus/";
+    int64_t kib = 0;
+    for (const auto& card : list_dir(input.root + gpus).value_or(std::vector<std::string>())) {
+        const int64_t id = labelled_number(input, gpus + card + "/numa_status", "Node:").value_or(-1);
+        const auto dir = fmt::format("/sys/devices/system/node/node{}/", id);
+        const int64_t size = labelled_number(input, dir + "meminfo", "MemTotal:").value_or(0);
+        if (size <= 0 || !read_line(input, dir + "cpulist").empty()) continue;
+        set_attribute(node, "unique.gpu.memory_node." + card, std::to_string(id));
+        kib += size;
+    }
+    return kib;
+}
+
+}  // namespace
+
 Status detect_memory(const Input& input, model::Node& node) {
     const int64_t configured_mb = input.config.client().memory_total_mb();
-    int64_t bytes = configured_mb << 20;
-    if (configured_mb == 0) {
-        for (const auto& line : split(read_line(input, "/proc/meminfo"), '\n')) {
-            if (!starts_with(line, "MemTotal:")) continue;
-            std::string_view value = trim(std::string_view(line).substr(9));
-            if (ends_with(value, " kB")) value.remove_suffix(3);
-            bytes = parse_int(trim(value)).value_or(0) * 1024;
-        }
-    }
+    const int64_t host_kib = labelled_number(input, "/proc/meminfo", "MemTotal:").value_or(0) -
+                             detect_gpu_memory_nodes(input, node);
+    const int64_t bytes = configured_mb != 0 ? configured_mb << 20 : host_kib * 1024;
     if (bytes <= 0) return make_error(Code::NotFound, "/proc/meminfo has no MemTotal");
     set_attribute(node, "memory.totalbytes", std::to_string(bytes));
     node.mutable_node_resources()->mutable_memory()->set_memory_mb(bytes >> 20);

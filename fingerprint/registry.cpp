@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The table of detectors.
 #include "fingerprint/detector.h"
+#include "fingerprint/rdma.h"
 
 namespace drover::fingerprint {
 
@@ -22,6 +23,7 @@ std::span<const Detector> detectors() {
         {"secrets_plugins", detect_secrets_plugins},
         {"host_volume_plugins", detect_host_volume_plugins},
         {"hugepages", detect_hugepages},
+        {"rdma", detect_rdma},
         {"env_aws", detect_aws},
         {"env_gce", detect_gce},
         {"env_azure", detect_azure},

@@ -19,7 +19,8 @@ drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
     task_machine_test.cpp
 )
 
-drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model oneshot ports SUBS agent_artifacts
+drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup fingerprint template model oneshot ports
+  SUBS agent_artifacts
   agent_csi agent_common agent_task_machine agent_store agent_allocdir agent_logs agent_services agent_templates
   agent_devices agent_volumes LIBS drover_adopt drover_sdk_process
   SRCS

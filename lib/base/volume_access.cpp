@@ -19,6 +19,7 @@ constexpr auto kAclNoId = static_cast<uint32_t>(ACL_UNDEFINED_ID);
 
 // Serializes the ACL updates of the agent and its drivers. Tasks cannot reach the parent to hold this lock.
 UniqueFd lock_parent_of(const Directory::Entry& volume) {
+    // trusted path: the parent of an open volume
     UniqueFd parent(::openat(volume.fd.get(), "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     while (::flock(parent.get(), LOCK_EX) != 0 && errno == EINTR) {
     }

@@ -37,6 +37,8 @@ std::string option_problem(const agentconfig::Client& client, const std::string&
     const auto& options = client.options();
     const auto current = current_option_name(name);
     const auto entries = normalized_list(options.at(name));
+    if (name == "gpu.visible_devices" && options.at(name) != "index" && options.at(name) != "uuid")
+        return fmt::format(R"(expected "index" or "uuid", found {:?})", options.at(name));
     if (name.starts_with("docker.tls."))
         return "the docker driver does not use TLS; connect it to a unix socket and remove the option";
     if (!current.ends_with("allowlist") && !current.ends_with("denylist")) return "";

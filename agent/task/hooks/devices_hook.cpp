@@ -7,9 +7,13 @@
 
 #include "agent/task/hooks/hook.h"
 #include "base/strings.h"
+#include "fingerprint/rdma.h"
+#include "proto/agent/config.pb.h"
 
 namespace drover::agent {
 namespace {
+
+constexpr const char* kMpsPipes = "CUDA_MPS_PIPE_DIRECTORY";
 
 // A task that shares the host's /dev sees every GPU unless a variable restricts it.
 void hide_gpus(TaskContext& context, const model::AllocatedTaskResources& allocated) {
@@ -46,6 +50,66 @@ void renumber_mps_limits(const sdk::StringMap& earlier, sdk::StringMap& added) {
             item.replace(0, equals, std::to_string(std::ranges::find(all, own[*index]) - all.begin()));
     }
     limits->second = join(items, ",");
+}
+
+// Returns "0,1,..." with an index for each item of the list.
+std::string indexes_for(const std::string& list) {
+    auto items = split(list, ',');
+    for (size_t i = 0; i < items.size(); ++i) items[i] = std::to_string(i);
+    return list.empty() ? "" : join(items, ",");
+}
+
+bool sees_only_own_devices(const TaskContext& context) {
+    const auto& config = context.task->config().fields();
+    const auto privileged = config.find("privileged");
+    return context.capabilities.fs_isolation == sdk::FsIsolation::Image &&
+           (privileged == config.end() ||
+            (privileged->second.has_bool_value() && !privileged->second.bool_value()));
+}
+
+// Some frameworks accept only indexes, which are safe where they cannot name another task's GPU.
+void number_gpus(TaskContext& context) {
+    const std::string cuda = "CUDA_VISIBLE_DEVICES", rocr = "ROCR_VISIBLE_DEVICES",
+                      hip = "HIP_VISIBLE_DEVICES";
+    auto& given = context.devices.env;
+    const auto& own = context.task->env();
+    const auto set = [&](const std::string& name, const std::string& value) {
+        context.set_env(name, value);
+        context.config.device_env[name] = given[name] = value;
+    };
+    // HIP counts within ROCr's list, and also reads CUDA's variable.
+    if (given.contains(rocr) && !given.contains(hip) && !own.contains(hip) && !own.contains(cuda))
+        set(hip, indexes_for(given[rocr]));
+    if (!given.contains(cuda) || !sees_only_own_devices(context) || given.contains(kMpsPipes) ||
+        given[cuda].find("MIG-") != std::string::npos)
+        return;
+    const auto& options = context.client->options();
+    const auto style = options.find("gpu.visible_devices");
+    if (own.contains(cuda))
+        set(cuda, interpolate(own.at(cuda), context.env));
+    else if (style != options.end() && style->second == "index")
+        set(cuda, indexes_for(given[cuda]));
+}
+
+bool uses_host_network(const TaskContext& context) {
+    const auto& config = context.task->config().fields();
+    if (const auto mode = config.find("network_mode"); mode != config.end())
+        return mode->second.string_value() == "host";
+    return !context.network && !context.has_image_users();  // an image's container defaults to a bridge
+}
+
+// RDMA bypasses the host's firewall, so only a task that is on the host's network anyway gets it.
+void add_rdma_adapters(TaskContext& context, const model::AllocatedTaskResources& allocated) {
+    if (context.group->gang().empty() || context.config.isolation == Isolation::Restricted ||
+        !uses_host_network(context))
+        return;
+    std::vector<std::string> cards;
+    for (const auto& given : allocated.devices())
+        if (given.type() == "gpu") cards.insert(cards.end(), given.cards().begin(), given.cards().end());
+    sdk::DeviceReservation adapters;
+    for (const auto& file : fingerprint::rdma_files_for(cards, *context.node, *context.client))
+        adapters.devices.push_back({file, file, "rw"});
+    context.add_devices(adapters);
 }
 
 }  // namespace
@@ -89,8 +153,15 @@ Status devices_hook(TaskContext& context, const ReserveDevices& reserve) {
                               "{}: it needs mounts, which driver \"{}\" does not support", what,
                               context.task->driver());
         }
+        if (reserved->env.contains(kMpsPipes) && context.config.isolation != Isolation::Privileged)
+            return make_error(Code::PermissionDenied,
+                              "{}: MPS shares files between tasks, which isolation level {} forbids; request "
+                              "a whole GPU or a MIG instance",
+                              what, isolation_name(context.config.isolation));
         context.add_devices(*reserved);
     }
+    number_gpus(context);
+    add_rdma_adapters(context, found->second);
     return {};
 }
 

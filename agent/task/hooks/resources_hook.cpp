@@ -34,6 +34,17 @@ int64_t default_oom_score(const TaskContext& context, const sdk::Resources& reso
     return parent ? parent->oom_score_for(static_cast<uint64_t>(resources.memory_mb) << 20) : 0;
 }
 
+// Where a GPU's memory is a NUMA node, CUDA does not start without access to it.
+std::string memory_nodes(const model::Node& node, const model::AllocatedTaskResources& task) {
+    std::set<std::string> ids = {std::to_string(task.cpu().memory_node())};
+    for (const auto& given : task.devices())
+        for (const auto& card : given.cards())
+            if (const auto own = node.attributes().find("unique.gpu.memory_node." + card);
+                own != node.attributes().end())
+                ids.insert(own->second);
+    return join({ids.begin(), ids.end()}, ",");
+}
+
 }  // namespace
 
 Status resources_hook(TaskContext& context) {
@@ -63,7 +74,7 @@ Status resources_hook(TaskContext& context) {
     for (const auto core : task.cpu().reserved_cores()) cores.push_back(fmt::format("{}", core));
     linux_resources.cpuset_cpus = join(cores, ",");
     if (cores.empty()) linux_resources.shared_cpus = context.shared_cpus;
-    if (task.cpu().has_memory_node()) linux_resources.cpuset_mems = std::to_string(task.cpu().memory_node());
+    if (task.cpu().has_memory_node()) linux_resources.cpuset_mems = memory_nodes(*context.node, task);
     const int64_t total = context.node->node_resources().cpu().cpu_shares();
     if (total > 0)
         linux_resources.compute_fraction =

@@ -17,5 +17,6 @@
   </object>
  </object>
  <cpukind cpuset="0xc" forced_efficiency="0"/>
- <cpukind cpuset="0x3" forced_efficiency="1"/>
+ <cpukind cpuset="0x2" forced_efficiency="1"><info name="LinuxCapacity" value="997"/></cpukind>
+ <cpukind cpuset="0x1" forced_efficiency="2"><info name="LinuxCapacity" value="1024"/></cpukind>
 </topology>
