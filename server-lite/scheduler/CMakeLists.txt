@@ -5,15 +5,16 @@ drover_server_module(LIBS re2
     amounts.cpp
     array.cpp
     assign.cpp
+    avoided_nodes.cpp
     device_match.cpp
     disconnect.cpp
     drain_plan.cpp
     fallback.cpp
     feasible.cpp
     fit.cpp
-    fragmentation.cpp
     forecast.cpp
     forecast_quota.cpp
+    fragmentation.cpp
     gang_end.cpp
     gang_ranks.cpp
     gang_recovery.cpp

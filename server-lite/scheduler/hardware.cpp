@@ -43,6 +43,12 @@ size_t device_layout_hash(const Hardware& hardware) {
     return hash;
 }
 
+bool is_less_than_a_card(const model::NodeDeviceResource& group) {
+    const auto kind = group.attributes().find("kind");
+    return kind != group.attributes().end() &&
+           (kind->second.string() == "partition" || kind->second.string() == "integrated");
+}
+
 }  // namespace
 
 int64_t device_memory_mb(const model::NodeDeviceResource& group) {
@@ -89,8 +95,9 @@ Hardware hardware_of(const model::Node& node) {
                                    place.has_numa_node() ? static_cast<int>(place.numa_node()) : only,
                                    number(place.pci_switch())});
         }
-        out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group), true,
-                              group.type() == kGpuDeviceType, device_model_hash(group)});
+        out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group),
+                              !is_less_than_a_card(group), group.type() == kGpuDeviceType,
+                              device_model_hash(group)});
         if (out.groups.back().gpu) out.gpus += out.devices.size() - first;
     }
     resolve_device_links(out.devices);

@@ -9,9 +9,11 @@ namespace drover::server {
 namespace {
 
 // MIG instances are the last resort for a multi-GPU request, because a program cannot use several of them as
-// it would use several GPUs.
+// it would use several GPUs. A request that states no size or preference also means a card.
 bool is_last_resort(const HardwareRequest::Option& option, const Hardware::Group& group) {
-    return !group.whole_cards && device_count(*option.request) > 1;
+    return !group.whole_cards &&
+           (device_count(*option.request) > 1 ||
+            (group.gpu && option.memory_mb == 0 && option.request->affinities().empty()));
 }
 
 // A quick test that rules out most nodes of a busy cluster without a search.
@@ -236,7 +238,8 @@ class HardwareSearch {
             }
             if (indexes.size() < device_count(request)) continue;
             double locality = pick(next, choice, indexes, device_count(request));
-            if (is_last_resort(device_request.options[choice.option], group)) locality = -5;
+            if (is_last_resort(device_request.options[choice.option], group))
+                locality = indexes.size() > 1 ? -5 : -1.5;
             auto& given = offer_.devices[order_[next].device_request];
             given = {choice.option, choice.group, std::move(indexes), choice.share};
             for (const size_t at : given.indexes) parts_[at] -= parts;
@@ -299,6 +302,26 @@ class HardwareSearch {
     std::optional<HardwareOffer> best_;
     int steps_ = 0;
 };
+
+// Returns how many of an unbound task's cores should be on each NUMA node: as large a part as of its GPUs.
+std::map<int, size_t> cores_by_numa_node(const HardwareOffer& offer, const HardwareRequest& ask,
+                                         const Hardware& hardware, size_t task) {
+    std::map<int, size_t> counts;
+    size_t gpus = 0, cores = ask.tasks[task].cores;
+    for (size_t i = 0; i < offer.devices.size(); ++i) {
+        if (ask.device_requests[i].task != task || !hardware.groups[offer.devices[i].group].gpu) continue;
+        for (const size_t at : offer.devices[i].indexes) ++counts[hardware.devices[at].numa];
+        gpus += offer.devices[i].indexes.size();
+    }
+    if (gpus == 0) return {{offer.bindings[task].near, cores}};
+    for (auto& [numa, count] : counts) {
+        const size_t part = (cores * count + gpus - 1) / gpus;
+        gpus -= std::exchange(count, part);
+        cores -= part;
+    }
+    std::erase_if(counts, [](const auto& entry) { return entry.second == 0; });
+    return counts;
+}
 
 }  // namespace
 
@@ -374,10 +397,13 @@ void HardwareOffer::put(const HardwareRequest& ask, const Hardware& hardware, co
         for (size_t task = 0; task < ask.tasks.size(); ++task) {
             const auto& binding = bindings[task];
             if (ask.tasks[task].cores == 0 || (binding.numa != Hardware::kUnknown) != bound) continue;
-            const auto ids =
-                choose_cores(hardware, free, ask.tasks[task].cores, bound ? binding.numa : binding.near);
-            std::erase_if(free,
-                          [&ids](const auto& core) { return std::ranges::binary_search(ids, core.id); });
+            std::set<uint32_t> ids;
+            const auto counts = bound ? std::map<int, size_t>{{binding.numa, ask.tasks[task].cores}}
+                                      : cores_by_numa_node(*this, ask, hardware, task);
+            for (const auto& [numa, count] : counts) {
+                for (const uint32_t id : choose_cores(hardware, free, count, numa)) ids.insert(id);
+                std::erase_if(free, [&ids](const auto& core) { return ids.contains(core.id); });
+            }
             auto& cpu = *(*out.mutable_tasks())[ask.tasks[task].info->name()].mutable_cpu();
             cpu.mutable_reserved_cores()->Assign(ids.begin(), ids.end());
             if (bound) cpu.set_memory_node(static_cast<uint32_t>(binding.numa));

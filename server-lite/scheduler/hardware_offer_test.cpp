@@ -256,5 +256,21 @@ TEST_F(HardwareOffers, NeverAssignsHardwareTwice) {
     EXPECT_GT(given, 500u);
 }
 
+TEST_F(HardwareOffers, CoresFollowTheGpusNumaNodes) {
+    EXPECT_EQ(take(4, 8), "cores 0,4,16,20 gpus 0,1,2,3,4,5,6,7");
+}
+
+TEST_F(HardwareOffers, APlainRequestTakesAPartitionLast) {
+    auto& small = *node_.mutable_node_resources()->add_devices();
+    small.set_type("gpu");
+    small.set_name("small");
+    small.mutable_sharing()->set_memory_mb(512);
+    (*small.mutable_attributes())["kind"].set_string("partition");
+    small.add_instances()->set_id("part");
+    small.mutable_instances(0)->set_healthy(true);
+    for (int i = 0; i < 8; ++i) EXPECT_NE(take(0, 1), "gpus part");
+    EXPECT_EQ(take(0, 1), "gpus part");
+}
+
 }  // namespace
 }  // namespace drover::server

@@ -6,6 +6,7 @@
 
 #include "base/strings.h"
 #include "model/status.h"
+#include "server-lite/scheduler/avoided_nodes.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/fit.h"
 #include "server-lite/scheduler/node_cache.h"
@@ -74,6 +75,8 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
     });
 
     existing_ = state.job_allocs(job.namespace_(), job.id());
+    for (const auto& node : avoided_nodes(state, job, existing_))
+        if (auto* column = column_of(node->id())) column->avoided = true;
     std::map<std::string_view, NodePtr> others;
     for (const auto& record : existing_)
         if (holds_resources(*record) && !column_of(record->alloc->node_id()))
@@ -193,6 +196,7 @@ Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUs
     if (v.volumes.has_volumes() && !updated && v.volumes.fault_on(*column.node)) return {kVolumeFault};
     if (column.disk_pressure && !updated && !relieves_disk(column.available, *column.usage, usage, v.need))
         return {"disk nearly full"};
+    if (column.avoided && !updated) return {kNodeAvoided};
     if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};
     const auto& groups = column.job_groups;
     if (v.distinct_hosts_job && !groups.empty()) return {"distinct_hosts"};
@@ -250,7 +254,8 @@ Placer::Scored Placer::score(const GroupView& v, const Column& column, const Nod
     }
     if (const auto& offer = space.hardware) {
         if (v.device_weights > 0) append(s.devices = offer->matched / v.device_weights);
-        if (v.several_devices) append(s.locality = static_cast<float>(offer->locality));
+        if (v.several_devices || offer->locality < 0)
+            append(s.locality = static_cast<float>(offer->locality));
         if (v.prefers_numa) append(s.numa = offer->scattered == 0 ? 1 : 0);
         // Each step down a list of wishes costs more than all other parts together can give.
         if (offer->otherwise > 0)

@@ -30,6 +30,7 @@ struct Placer::Column {
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
     int64_t reserved_from = 0;  // the start of the last reservation that `usage` includes
     bool disk_pressure = false;
+    bool avoided = false;            // see avoided_nodes()
     bool own_stops_changed = false;  // since Placer::withhold() added the reservations to `usage`
 
     bool reserved() const { return reserved_from != 0; }

@@ -135,7 +135,7 @@ void Placer::note_score(const PlaceRequest& request, GroupView& v, const Column&
     const auto part = [&](ScorePart which, double value) { add_score_part(metric, which, value); };
     part(ScorePart::Binpack, s.binpack);
     if (v.device_weights > 0) part(ScorePart::Devices, s.devices);
-    if (v.several_devices) part(ScorePart::DeviceLocality, s.locality);
+    if (v.several_devices || s.locality < 0) part(ScorePart::DeviceLocality, s.locality);
     if (s.packs_devices) part(ScorePart::DevicePacking, s.packing);
     if (s.otherwise != 0) part(ScorePart::DeviceOtherwise, s.otherwise);
     if (v.prefers_numa) part(ScorePart::Numa, s.numa);

@@ -11,6 +11,7 @@
 #include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/endpoints/health/plugin_problems.h"
 #include "server-lite/keyring/key_exchange.h"
+#include "server-lite/scheduler/avoided_nodes.h"
 #include "server-lite/scheduler/job_blockers.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/job_diagnosis.h"
@@ -175,6 +176,12 @@ void add_volume_problems(const State& state, const model::Node& node,
 }
 
 void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
+    constexpr std::string_view kAdapter = "unique.rdma.";
+    for (const auto& [key, value] : node.attributes())
+        if (key.starts_with(kAdapter) && value == "down")
+            subject.add("device-unhealthy", kSeverityCritical,
+                        fmt::format("The port of RDMA adapter {} has gone down. Run on the node: ibstat",
+                                    key.substr(kAdapter.size())));
     for (const auto& group : node.node_resources().devices())
         for (const auto& device : group.instances())
             if (!device.healthy())
@@ -195,6 +202,14 @@ ProblemVector find_job_problems(const State& state, int64_t now) {
         const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
                                   state.job(job->namespace_(), job->parent_id());
         if (job->stop() || finished_run) return;
+        if (job->type() == model::kJobTypeBatch && job->status() != model::kJobStatusDead)
+            for (const auto& node :
+                 avoided_nodes(state, *job, state.job_allocs(job->namespace_(), job->id())))
+                ProblemSubject(out, *job).add(
+                    "node-avoided", kSeverityWarning,
+                    fmt::format("The job avoids node {:?}, where it keeps failing while it works elsewhere. "
+                                "Run on that node: drover doctor",
+                                node->name()));
         for (const auto& blocker : job_blockers(state, job, job_health(state, *job), now, forecasts))
             if (blocker.severity != JobBlocker::Routine)
                 ProblemSubject(out, *job).add(

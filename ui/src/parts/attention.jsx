@@ -9,6 +9,7 @@ import { Ago, Card, Loading, Problem } from './basics.jsx';
 const PER_KIND_COLLAPSED = 3;
 const KINDS = {
   'job-failed': 'Job failed',
+  'node-avoided': 'Node avoided',
   'job-degraded': 'Job degraded',
   'job-blocked': 'Job blocked',
   'run-failed': 'Last run failed',
