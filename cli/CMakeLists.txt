@@ -62,6 +62,7 @@ drover_room(NAME cli PCH FULL
     node/image_commands.cpp
     node/node_access_commands.cpp
     node/node_config.cpp
+    node/node_gpus_command.cpp
     node/node_meta_commands.cpp
     node/node_pool_commands.cpp
     node/node_repair_commands.cpp
@@ -158,6 +159,7 @@ drover_room(NAME cli_submit ROOM cli PCH FULL
     submit/interrupt_handler.cpp
     submit/job_logs.cpp
     submit/log_copy.cpp
+    submit/run_gpus.cpp
     submit/run_job_file.cpp
     submit/run_output.cpp
     submit/run_spec.cpp

@@ -54,6 +54,7 @@ std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
 std::vector<Command> node_config_commands();
+std::vector<Command> node_gpus_commands();
 std::vector<Command> node_repair_commands();
 std::vector<Command> node_meta_commands();
 std::vector<Command> node_pool_commands();
@@ -133,6 +134,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     node_access_commands,
     node_commands,
     node_config_commands,
+    node_gpus_commands,
     node_repair_commands,
     node_meta_commands,
     node_pool_commands,

@@ -2,6 +2,7 @@
 // Writes the job file of `drover submit`. Text from the user passes through HCL and then through the client's
 // interpolation, so it is escaped for both.
 #include "base/strings.h"
+#include "cli/submit/run_gpus.h"
 #include "cli/submit/run_spec.h"
 #include "cli/submit/terminal_session.h"
 #include "hcl/formatter.h"
@@ -95,11 +96,26 @@ std::string run_script_block(const RunSpec::Script& script) {
                                 literal_field("local/" + script.path), delimiter, hcl::quote(script.text)));
 }
 
+std::string run_device_block(const RunSpec& spec) {
+    auto out = fmt::format("count = {}\n", spec.gpus);
+    const auto constrain = [&](std::string_view attribute, std::string_view operand,
+                               const std::string& value) {
+        out += hcl_block("constraint",
+                         fmt::format("attribute = \"${{device.{}}}\"\noperator = \"{}\"\n{}", attribute,
+                                     operand, value.empty() ? "" : "value = " + hcl::quote(value) + "\n"));
+    };
+    if (spec.whole_gpus) constrain("attr.kind", "is_not_set", "");
+    if (!spec.gpu_model.empty()) constrain("model", "regexp", gpu_model_pattern(spec));
+    if (spec.gpu_memory_mb > 0)
+        constrain("attr.memory", ">=", fmt::format("{} MiB", least_gpu_memory_mb(spec)));
+    return hcl_block(R"(device "gpu")", out);
+}
+
 std::string run_resources_block(const RunSpec& spec) {
     auto out = spec.cores > 0 ? fmt::format("cores = {}\n", spec.cores)
                               : fmt::format("cpu = {}\n", kDefaultCpuMhz * std::max<int64_t>(1, spec.gpus));
     out += fmt::format("memory = {}\n", spec.memory_mb);
-    if (spec.gpus > 0) out += hcl_block(R"(device "gpu")", fmt::format("count = {}\n", spec.gpus));
+    if (spec.gpus > 0) out += run_device_block(spec);
     return hcl_block("resources", out);
 }
 

@@ -29,16 +29,15 @@ Result<int64_t> count_flag(const Invocation& in, std::string_view flag, int64_t 
     return invalid_flag(flag, in.text(flag), fmt::format("a number from {} to {}", least, kFlagCountMax));
 }
 
-Result<int64_t> memory_flag(const Invocation& in, int64_t gpus) {
-    if (!in.given("memory")) return gpus > 0 ? gpus * kDefaultMemoryPerGpuMb : kDefaultMemoryMb;
+Result<int64_t> memory_flag(const Invocation& in, std::string_view flag, int64_t default_mb) {
+    if (!in.given(flag)) return default_mb;
     // All units are binary, like the MB of a job file.
-    auto size = to_lower(in.text("memory"));
+    auto size = to_lower(in.text(flag));
     const bool has_unit = size.find_first_of("kmgt") != std::string::npos;
     for (const char suffix : {'b', 'i'})
         if (has_unit && size.ends_with(suffix)) size.pop_back();
     const auto bytes = parse_bytes(size + (has_unit ? "i" : "mi"));
-    if (!bytes || *bytes >> 20 == 0)
-        return invalid_flag("memory", in.text("memory"), "a size such as 512M or 32G");
+    if (!bytes || *bytes >> 20 == 0) return invalid_flag(flag, in.text(flag), "a size such as 512M or 32G");
     return static_cast<int64_t>(*bytes >> 20);
 }
 
@@ -87,13 +86,25 @@ std::string local_login_name() {
     return "nobody";
 }
 
-Status read_resource_flags(const Invocation& in, RunSpec& spec) {
+Status read_gpu_flags(const Invocation& in, RunSpec& spec) {
     DROVER_TRY(spec.gpus, count_flag(in, "gpus", 0));
+    DROVER_TRY(spec.gpu_memory_mb, memory_flag(in, "gpu-memory", 0));
+    spec.gpu_model = to_lower(in.text("gpu-model"));
+    if (spec.gpu_model.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789 .+_-") != std::string::npos)
+        return invalid_flag("gpu-model", in.text("gpu-model"), "words of a model's name, such as H100");
+    if (spec.gpus > 0 || (spec.gpu_model.empty() && spec.gpu_memory_mb == 0)) return {};
+    return Error(Code::InvalidArgument, "-gpu-model and -gpu-memory need -gpus");
+}
+
+Status read_resource_flags(const Invocation& in, RunSpec& spec) {
+    DROVER_CHECK(read_gpu_flags(in, spec));
     DROVER_TRY(spec.cores, count_flag(in, "cpus", 1));
     DROVER_TRY(spec.nodes, count_flag(in, "nodes", 1));
     DROVER_TRY(spec.retries, count_flag(in, "retries", 0));
     DROVER_TRY(spec.priority, count_flag(in, "priority", 1));
-    DROVER_TRY(spec.memory_mb, memory_flag(in, spec.gpus));
+    DROVER_TRY(
+        spec.memory_mb,
+        memory_flag(in, "memory", spec.gpus > 0 ? spec.gpus * kDefaultMemoryPerGpuMb : kDefaultMemoryMb));
     if (!in.given("time")) return {};
     spec.time_limit_ns = parse_time_limit(in.text("time"));
     if (spec.time_limit_ns <= 0)
@@ -192,6 +203,8 @@ std::vector<Flag> run_spec_flags() {
         {"cpus", kInt, "The CPU cores to reserve on each node. Default: a share of the unreserved cores."},
         {"detach", kBool, "Print the run's ID and return."},
         {"env", kList, "Set a variable with NAME=VALUE, or copy it from this shell with NAME."},
+        {"gpu-memory", kText, "The least memory of each GPU, such as 40G."},
+        {"gpu-model", kText, "Words that the GPU's model name must contain, such as H100."},
         {"gpus", kInt, "The number of GPUs on each node."},
         {"image", kText, "Run the command in this container image, without the image's entrypoint."},
         {"memory", kText,

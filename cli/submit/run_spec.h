@@ -24,7 +24,10 @@ struct RunSpec {
     bool tty = false;
 
     int64_t gpus = 0;
-    int64_t cores = 0;  // 0: a share of the node's unreserved cores
+    std::string gpu_model;  // words of the name, in lower case
+    int64_t gpu_memory_mb = 0;
+    bool whole_gpus = false;  // excludes partitions and integrated GPUs
+    int64_t cores = 0;        // 0: a share of the node's unreserved cores
     int64_t memory_mb = 0;
     int64_t time_limit_ns = 0;  // 0: the namespace's default
     int64_t priority = 0;       // 0: the default

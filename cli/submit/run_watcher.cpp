@@ -6,6 +6,7 @@
 #include "cli/framework/error_text.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
+#include "cli/submit/run_gpus.h"
 #include "model/interruption_text.h"
 #include "model/status.h"
 
@@ -78,7 +79,19 @@ Status RunWatcher::read(int64_t wait_ns) {
     index_ = index;
     // A large array changes all the time, and is expensive to list.
     next_read_at_ = mono_now() + std::min(4 * (mono_now() - began), 10 * kSecond);
+    if (announces_gpus_) report_gpus();
     return {};
+}
+
+void RunWatcher::report_gpus() {
+    for (const auto& stub : allocations_) {
+        model::Allocation alloc;
+        if (!announced_nodes_.insert(stub.node_id()).second ||
+            !client_.get_message("/v1/allocation/" + stub.id(), alloc))
+            continue;
+        if (const auto gpus = describe_given_gpus(alloc); !gpus.empty())
+            print_run_note(io_, fmt::format("Using {} on node {:?}", gpus, stub.node_name()));
+    }
 }
 
 Status RunWatcher::update(int64_t wait_ns) {

@@ -51,7 +51,11 @@ class RunWatcher {
         return allocations_;
     }  // oldest first
 
+    // Makes update() print the GPUs of the first allocation on each node.
+    void announce_gpus() { announces_gpus_ = true; }
+
  private:
+    void report_gpus();
     Status read(int64_t wait_ns);
     Status read_service();
     bool requeues(const std::string& group);
@@ -66,6 +70,8 @@ class RunWatcher {
     int64_t next_read_at_ = 0;
     WaitReporter wait_reporter_;
     bool has_several_groups_ = false;
+    bool announces_gpus_ = false;
+    std::set<std::string> announced_nodes_;
     std::set<std::string> reported_allocs_;
     std::optional<model::Job> job_;  // read at the first interruption
 };

@@ -12,6 +12,7 @@
 #include "cli/framework/verb_flags.h"
 #include "cli/job/plain_error.h"
 #include "cli/submit/interrupt_handler.h"
+#include "cli/submit/run_gpus.h"
 #include "cli/submit/run_output.h"
 #include "cli/submit/terminal_session.h"
 #include "cli/submit/workspace.h"
@@ -98,6 +99,7 @@ void report_outcome(const Streams& io, const RunSpec& spec, const RunWatcher& wa
 int stay_attached(Invocation& in, api::Client& client, const RunSpec& spec,
                   const InterruptHandler& interrupt) {
     RunWatcher watcher(in.io, client, {spec.id, {}});
+    if (spec.gpus > 0) watcher.announce_gpus();
     // Ctrl-C also ends the rest of a pipeline, and Streams::out exits on a broken pipe.
     Streams output = in.io;
     output.out = [&](std::string_view text) {
@@ -140,6 +142,11 @@ int submit_run(Invocation& in) {
     const auto note = choose_workspace(*ns, directory.string(), *spec);
     if (!note) return refuse(note.error());
     if (!note->empty()) print_run_note(in.io, *note);
+    if (spec->nodes > 1 && ns->isolation() == "restricted")
+        print_run_note(in.io,
+                       "At isolation level restricted, ranks reach each other only at MASTER_PORT. NCCL and "
+                       "Gloo need a baseline namespace.");
+    spec->whole_gpus = spec->gpus > 0 && has_whole_gpus(client, *spec, *ns);
     const auto job_file = run_job_file(*spec, *ns);
     if (!job_file) return refuse(job_file.error());
     if (in.on("print-hcl")) {

@@ -29,6 +29,9 @@ ln -s libcard.so.1 "${root:?}/etc/card/libcard.so"
 chmod 777 "$root/etc/card"
 """
 CONFIG = """
+client {{
+  options = {{ "gpu.visible_devices" = "index" }}
+}}
 plugin "nvidia" {{
   config {{
     mps_pipe_directory = "{dir}/mps"
@@ -175,7 +178,16 @@ class Containers(unittest.TestCase):
         script = ("dd if=/dev/zero of=/dev/shm/batch bs=1M count=100;"
                   "echo $CUDA_VISIBLE_DEVICES $NVIDIA_VISIBLE_DEVICES")
         for driver in ("exec", "docker"):
-            self.assertEqual(self.result(self.submit(script, [H100, T4], driver)), "GPU-a,GPU-b GPU-a,GPU-b")
+            self.assertEqual(self.result(self.submit(script, [H100, T4], driver)), "0,1 GPU-a,GPU-b")
+        own = self.submit(script, [H100, T4], env={"CUDA_VISIBLE_DEVICES": "1"})
+        self.assertEqual(self.result(own), "1 GPU-a,GPU-b")
+
+    def test_submit_selects_a_gpu_and_names_it(self) -> None:
+        submit = ("submit", "-gpus", "1", "-memory", "64M")
+        for flag, model in (("-gpu-model=h100", "H100"), ("-gpu-memory=17G", "T4"), ("-gpu-memory=20G", "H100")):
+            self.assertIn(f"Using 1 x {model} on", self.agent.cli(*submit, flag, "true").stderr)
+        self.assertIn("device.attr.kind", self.agent.cli(*submit, "-print-hcl", "true").stdout)
+        self.assertNotIn("device.attr.kind", self.agent.cli(*submit, "-gpu-model=h10", "-print-hcl", "true").stdout)
 
     def test_mps_clients_share_memory_with_a_listening_daemon(self) -> None:
         shares = [{**H100, "Memory": "2 GiB"}, {**T4, "Memory": "1 GiB"}]
@@ -188,6 +200,11 @@ class Containers(unittest.TestCase):
                   "echo $CUDA_MPS_PINNED_DEVICE_MEM_LIMIT")
         for driver in ("exec", "docker"):
             self.assertEqual(self.result(self.submit(script, shares, driver)), "0=2048M,1=1024M")
+        self.agent.cli("namespace", "apply", "-isolation", "baseline", "team")
+        isolated = task(driver="exec", Resources={"CPU": 100, "MemoryMB": 64, "Devices": shares})
+        self.agent.run_job(job("isolated", [isolated], ReschedulePolicy={"Attempts": 0, "Unlimited": False})
+                           | {"Namespace": "team"})
+        wait_for("the refusal", lambda: "MPS shares files" in str(self.agent.get("/v1/allocations?namespace=team")))
 
 
 if __name__ == "__main__":

@@ -151,6 +151,37 @@ class EightH200(Machines):
             self.assertNotEqual(self.logs(agent, agent.wait_running(name, 1)[0]).split()[0], lost)
         self.assertIn("unhealthy: the driver has reported Xid 79", agent.cli("node", "status", "-self").stdout)
 
+    def test_a_driver_upgrade_spares_tasks_and_a_missing_gpu_is_remembered(self) -> None:
+        agent = self.machine()
+
+        def health() -> str:
+            return " ".join(agent.cli("health", ok=False).stdout.split())
+        self.submit(agent, "all", Count=6)
+        agent.wait_running("all", 1)
+        self.change(agent, "uuid=GPU-0 ", "uuid=GPU-0 upgraded=1 ")
+        wait_for("the probe", lambda: "version mismatch" in health(), every=0.3)
+        self.change(agent, "upgraded=1 |gpu uuid=GPU-5 .*\n", "")
+        self.assertIn("[GPU-5]: the device is no longer present", str(agent.wait_status("all", "failed")))
+        agent.kill9()
+        agent.start()
+        wait_for("the inventory", lambda: "GPU-0" not in health() and "GPU-5" in health(), every=0.2)
+        self.assertRegex(agent.cli("node", "gpus").stdout, r"NVIDIA H200 +5 +0 +1 +0\n")
+        agent.cli("node", "device", "clear", "GPU-5")
+        wait_for("the node", lambda: "GPU-5" not in str(agent.get(agent.node + "/devices")))
+
+    def test_a_sweep_avoids_only_a_node_that_fails_alone(self) -> None:
+        good = self.machine()
+        self.machine(server=False, servers=[f"127.0.0.1:{good.rpc}"])
+        once = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "ReschedulePolicy": {"Attempts": 0},
+                "Networks": [{"ReservedPorts": [{"Label": "one_per_node", "Value": 9}]}]}
+        script = f"test /v1/node/${{node.unique.id}} = {good.node} && until test -e {good.dir}/go; do sleep 0.1; done"
+        good.run_job(job("sweep", [task(command="/bin/sh", args=("-c", script))], "batch", 10, **once))
+        wait_for("the problem", lambda: "node-avoided" in good.cli("health", "-json", ok=False).stdout, every=0.2)
+        good.run_job(job("broken", [task(command="/bin/false")], "batch", 5, **once))
+        good.wait_status("broken", "failed", 5)
+        os.mkdir(f"{good.dir}/go")
+        good.wait_status("sweep", "complete", 7)
+
     def test_a_batch_task_that_dies_of_a_fault_uses_no_attempt(self) -> None:
         agent = self.machine()
         work = task(command="/bin/sh", args=("-c", "echo $CUDA_VISIBLE_DEVICES $$; exec sleep 3600"),
