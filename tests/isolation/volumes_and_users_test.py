@@ -21,7 +21,7 @@ class NodeTest(TeamTest):
         cls.node = cls.enterClassContext(shared_node(cls.drivers))
         cls.node.client.machine.ok(f"sh -c 'mkdir {VOLUME} && mount -t tmpfs disk {VOLUME}'")
         cls.node.client.add_config('client {\n host_volume "scratch" { path = "%s" }\n}' % VOLUME)
-        cls.node.client.add_config('client { host_volumes_dir = "%s/dynamic" }' % VOLUME)
+        cls.node.client.add_config('client {\n host_volumes_dir = "%s/dynamic"\n gc_interval = "2s"\n}' % VOLUME)
         cls.restart_agent()
 
     @classmethod
@@ -127,6 +127,7 @@ class Slow(NodeTest):
             self.assertEqual(os.listdir(machine.path(VOLUME)), [])
         finally:
             machine.ok(f"umount {VOLUME}")
+        wait_for("its return", lambda: agent.get("/v1/volume/host/" + outer["ID"])["State"] == "ready", every=0.2)
         machine.ok(f"mkdir {outer['HostPath']}/in")
         inner = write("register", Name="inner", NodeID=outer["NodeID"], HostPath=outer["HostPath"] + "/in")
         self.assertIn("contains the host volume " + inner["ID"], delete(outer))

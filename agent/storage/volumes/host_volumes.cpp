@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/uuid.h"
 #include "base/volume_access.h"
+#include "model/volume_refusal.h"
 #include "model/volumes.h"
 #include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
@@ -64,6 +65,10 @@ HostVolumes::~HostVolumes() {
 }
 
 void HostVolumes::restore(const std::string& boot_id) {
+    monitor_.probe_nearest(plugins_.volumes_dir, [this](const Result<ProbedVolume>& probed) {
+        const std::lock_guard lock(root_mutex_);
+        if (probed) root_at_startup_ = probed->file_system;
+    });
     const auto boot_file = plugins_.state_dir + "/volumes-boot-id";
     const bool rebooted = read_file(boot_file).value_or("") != boot_id;
     cluster::VolumeWorkRequest request;
@@ -172,14 +177,16 @@ void HostVolumes::check_and_reconcile(model::HostVolume& volume,
     const auto path = is_mkdir ? join_path(plugins_.volumes_dir, volume.id()) : plugins_.volumes_dir;
     monitor_.probe_nearest(path, [this, &volume, done, is_mkdir, path](const Result<ProbedVolume>& probed) {
         const auto states = monitor_.states();
-        Status safe = probed
-                          ? check_volume_root(states, plugins_.volumes_dir, volume.id(), probed->file_system)
-                          : Status(probed.error());
+        const std::lock_guard lock(root_mutex_);
+        Status safe = probed ? check_volume_root(states, plugins_.volumes_dir, volume.id(),
+                                                 probed->file_system, root_at_startup_)
+                             : Status(probed.error());
         if (safe && is_mkdir && volume.state() == model::kVolumeDeleted)
             safe = check_contains_no_volume(states, volume.id(), path);
         if (safe) return calls_.run([this, &volume, done] { reconcile(volume, done); });
         const bool is_restore = volume.modify_index() == 0;  // the monitor reports the outage while it lasts
-        done(is_restore && states.contains(volume.id()) ? Status() : safe);
+        done(is_restore && states.contains(volume.id()) ? Status()
+                                                        : std::move(safe).context(model::kVolumeUnchanged));
     });
 }
 

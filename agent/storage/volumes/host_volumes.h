@@ -6,6 +6,7 @@
 #include <string>
 
 #include <boost/asio/steady_timer.hpp>
+#include <mutex>
 
 #include "agent/common/identity.h"
 #include "agent/common/plugin_calls.h"
@@ -54,7 +55,9 @@ class HostVolumes : public std::enable_shared_from_this<HostVolumes> {
     const VolumePlugins plugins_;
     boost::asio::steady_timer timer_;
     bool busy_ = false, again_ = false;
-    PluginCalls calls_;  // destroyed first, because its threads use the other members
+    std::mutex root_mutex_;
+    std::string root_at_startup_;  // the file system of host_volumes_dir
+    PluginCalls calls_;            // destroyed first, because its threads use the other members
 };
 
 }  // namespace drover::agent

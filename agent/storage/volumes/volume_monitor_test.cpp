@@ -63,6 +63,14 @@ TEST_F(MonitoredVolumes, KeepTheirFileSystemIfTheirPathIsSpelledDifferently) {
     EXPECT_EQ(monitor_->states().at("data").file_system, "disk");
 }
 
+TEST(VolumeOperations, SpareAnUnmountedRootAndBindMounts) {
+    EXPECT_FALSE(check_volume_root({}, "/v", "id", "the root file system", "xfs 1 at /v"));
+    EXPECT_TRUE(check_volume_root({}, "/v", "id", "xfs 1 at /v", "the root file system"));
+    const VolumeStates states = {{"bound", {"/mnt", false, "xfs 1[/id/in] at /mnt"}}};
+    EXPECT_FALSE(check_contains_no_volume(states, "id", "/v/id"));
+    EXPECT_TRUE(check_contains_no_volume(states, "other", "/v/other"));
+}
+
 TEST_F(MonitoredVolumes, AreAvailableExactlyOnTheFirstOrAcceptedFileSystem) {
     std::string expected;
     for (uint32_t seed = 0; seed < 100; ++seed) {

@@ -31,8 +31,11 @@ bool is_same_path(const std::string& one, const std::string& other) {
 }
 
 Status check_volume_root(const VolumeStates& states, const std::string& root, const std::string& id,
-                         const std::string& file_system) {
-    std::string expected;
+                         const std::string& file_system, const std::string& at_startup) {
+    const auto depth = [](const std::string& text) {
+        return text.size() - std::min(text.size(), text.find(" at /"));
+    };
+    std::string expected = !states.contains(id) && depth(file_system) < depth(at_startup) ? at_startup : "";
     for (const auto& [key, state] : states) {
         if ((key != id && states.contains(id)) || !is_same_path(state.path, join_path(root, key))) continue;
         if (state.file_system == file_system) return {};
@@ -41,8 +44,8 @@ Status check_volume_root(const VolumeStates& states, const std::string& root, co
     }
     if (expected.empty()) return {};
     return make_error(Code::FailedPrecondition,
-                      "{}: expected {}, found {}. Mount it and repeat the command. If it is lost, remove its "
-                      "volumes with `drover volume delete -force`",
+                      "{}: expected {}, found {}. Mount it, and repeat the command with the volume's id. If "
+                      "it is lost, run `drover volume delete -force` for its volumes, and restart the agent",
                       root, expected, file_system);
 }
 
@@ -53,6 +56,8 @@ Status check_contains_no_volume(const VolumeStates& states, const std::string& i
     };
     for (const auto& [key, other] : states)
         if (key != id && (contains(path, other.path) ||
+                          other.file_system.find("/" + id) != std::string::npos ||  // a bind mount
+
                           (own != states.end() && contains(own->second.real_path, other.real_path))))
             return make_error(Code::FailedPrecondition,
                               "it contains the host volume {}; remove that one first", key);

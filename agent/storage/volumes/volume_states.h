@@ -26,8 +26,9 @@ bool is_same_path(const std::string& one, const std::string& other);  // by thei
 
 // Checks that the volume `id` may be created or deleted in `root`, which is now on `file_system`. That must
 // be where the volume was seen, or for a new one, where another volume in `root` was.
+// The first volume may be anywhere, unless the file system `at_startup` was unmounted.
 Status check_volume_root(const VolumeStates& states, const std::string& root, const std::string& id,
-                         const std::string& file_system);
+                         const std::string& file_system, const std::string& at_startup);
 // Checks that deleting the volume's data would spare all other volumes.
 Status check_contains_no_volume(const VolumeStates& states, const std::string& id, const std::string& path);
 

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Volumes service: dynamic host volumes and their claims.
+#include "base/clock.h"
 #include "base/uuid.h"
 #include "model/status.h"
+#include "model/volume_refusal.h"
 #include "model/volumes.h"
 #include "proto/cluster/volumes.pb.h"
 #include "server-lite/admission/namespace_rules.h"
@@ -177,6 +179,17 @@ Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& scope
     return {};
 }
 
+// Returns intact volumes to service after a refused operation, once its caller has had time to read the
+// error.
+void reopen_unchanged_volumes(const State& state, const std::string& node_id, int64_t now,
+                              cmd::Command& command) {
+    for (const auto& volume : state.volumes.in(Volumes::ByNode, node_id))
+        if (volume->state() == model::kVolumeUnavailable &&
+            volume->error().starts_with(model::kVolumeUnchanged) && !volume->host_path().empty() &&
+            now - volume->modify_time() > 5 * kSecond)
+            (*command.mutable_volume_change()->add_done() = *volume).clear_error();
+}
+
 void volume_work(Replica& replica, const cluster::VolumeWorkRequest& r,
                  Reply<cluster::VolumeListResponse> done) {
     const auto state = replica.store.snapshot();
@@ -215,6 +228,7 @@ void volume_work(Replica& replica, const cluster::VolumeWorkRequest& r,
         }
         *command.mutable_volume_change()->add_done() = std::move(one);
     }
+    reopen_unchanged_volumes(*state, r.node_id(), replica.runtime.unix_now(), command);
     command.has_volume_change() ? replica.propose(std::move(command), answer) : answer(state->index);
 }
 
