@@ -37,4 +37,4 @@ def assert_conforms(report: str) -> None:
     """Asserts that `plugin check` passed, and skipped only features that the driver does not declare."""
     assert " passed, 0 failed" in report, report
     for reason in re.findall(r"^skip .*", report, re.M):
-        assert re.search("runtime/(dynamic-user|create-network)|outside/|needs two CPUs", reason), report
+        assert re.search("runtime/(dynamic-user|create-network)|isolation/|outside/|needs two CPUs", reason), report

@@ -24,7 +24,7 @@ nlohmann::json inspect_users(std::span<char*> users) {
 }  // namespace
 }  // namespace drover::agent
 
-int main(int argc, char** argv) {
+int main(int argc, char** argv) try {
     using namespace drover;
     const std::string_view command = argc > 2 ? argv[1] : "";
     if (command != "volume" && command != "users") {
@@ -34,4 +34,7 @@ int main(int argc, char** argv) {
     const auto result =
         command == "volume" ? agent::inspect_volume(argv[2]) : agent::inspect_users({argv + 2, argv + argc});
     return write_all(STDOUT_FILENO, dump_json(result) + "\n") ? 0 : 1;
+} catch (const std::exception& error) {
+    std::fprintf(stderr, "%s\n", error.what());
+    return 1;
 }
