@@ -218,7 +218,8 @@ class PluginCheckOfGoPlugins(unittest.TestCase):
                 }}""")
             self.assertEqual(os.listdir(state), [])
         self.assertRegex(report, r"(?m)^pass  leaks/tasks ")
-        self.assertNotRegex(report, r"(?m)^skip  (?!runtime/|outside/|safety/crash-during-start|safety/list-tasks)")
+        self.assertNotRegex(report,
+                            r"(?m)^skip  (?!runtime/|isolation/|outside/|safety/(crash-during-start|list-tasks))")
         # This driver reports no PID, isolates nothing and applies no limits.
         for check in ("environment", "stdout", "stderr", "signals", "directories"):
             self.assertRegex(report, rf"(?m)^pass  runtime/{check} ")

@@ -50,6 +50,7 @@ job "all" {
     }
     task "t" {
       driver       = "exec"
+      user         = "nobody"
       kill_timeout = "30s"
       volume_mount {
         volume      = "results"
