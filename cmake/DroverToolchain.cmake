@@ -59,6 +59,11 @@ elseif(DROVER_SANITIZE MATCHES thread)
   set(DROVER_SANITIZER_ENVIRONMENT
       "TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp ignore_interceptors_accesses=1")
 endif()
+if(DROVER_SANITIZE MATCHES address)
+  # LLVM 16 guesses the bounds of a loaded library's thread-local storage, such as that of libcurl's GnuTLS, and the leak
+  # check crashes on a wrong guess. It still finds those blocks, as allocations of the dynamic linker.
+  list(APPEND DROVER_SANITIZER_ENVIRONMENT LSAN_OPTIONS=intercept_tls_get_addr=0)
+endif()
 if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   # Nothing here is a module; where modules are on, clang-tidy reads every header twice.
   target_compile_options(drover_flags_generated INTERFACE "$<$<COMPILE_LANGUAGE:CXX>:SHELL:-Xclang -fno-cxx-modules>")
