@@ -111,13 +111,14 @@ json linux_part(const Bundle& bundle) {
     json devices = json::array();
     json rules = json::array({{{"allow", bundle.privileged}, {"access", "rwm"}}});
     for (const Device& device : bundle.devices) {
-        devices.push_back({{"path", device.path},
-                           {"type", std::string(1, device.type)},
-                           {"major", device.major},
-                           {"minor", device.minor},
-                           {"fileMode", device.mode},
-                           {"uid", device.uid},
-                           {"gid", device.gid}});
+        if (!device.is_mounted)
+            devices.push_back({{"path", device.path},
+                               {"type", std::string(1, device.type)},
+                               {"major", device.major},
+                               {"minor", device.minor},
+                               {"fileMode", device.mode},
+                               {"uid", device.uid},
+                               {"gid", device.gid}});
         if (bundle.privileged || device.type == 'p' || device.access.empty()) continue;
         rules.push_back({{"allow", true},
                          {"type", std::string(1, device.type)},

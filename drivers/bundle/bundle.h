@@ -49,6 +49,7 @@ struct Device {
     uid_t uid = 0;
     gid_t gid = 0;
     std::string access;  // of "rwm"
+    bool is_mounted = false;  // one of the mounts provides the node, instead of the runtime
     friend bool operator==(const Device&, const Device&) = default;
 };
 

@@ -361,6 +361,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
         DROVER_CHECK(add_to_view(std::exchange(etc_files, {}), dir, hidden, host));
     DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, files));
     DROVER_CHECK(apply_cdi_edits(edits, host, bundle));
+    open_given_devices(task, bundle);
     const bool edits_root = !edits.mounts.empty() || !bundle.hooks.empty();
     const std::vector<ViewEntry> view = view_of(bundle, host);
     DROVER_CHECK(check_work_dir(bundle.work_dir, view));

@@ -125,6 +125,19 @@ Status add_confinement(const IsolationTaskConfig& config, const IsolationPluginC
     return {};
 }
 
+// ROCm and the libraries of AWS's adapters are installed outside the default paths.
+std::map<std::string, std::string> default_paths_for(const sdk::TaskConfig& task) {
+    auto paths = default_host_paths();
+    for (const auto& node : task.devices) {
+        const char* dir = node.task_path == "/dev/kfd"                     ? "/opt/rocm"
+                          : node.task_path.starts_with("/dev/infiniband/") ? "/opt/amazon"
+                                                                           : nullptr;
+        if (!dir) continue;
+        if (const auto real = real_path(dir)) paths.insert({{dir, dir}, {*real, *real}});
+    }
+    return paths;
+}
+
 }  // namespace
 
 Result<Device> device_node(const sdk::DeviceNode& node) {
@@ -143,10 +156,20 @@ Result<Device> device_node(const sdk::DeviceNode& node) {
                   .access = node.cgroup_permissions.empty() ? "rwm" : node.cgroup_permissions};
 }
 
+void open_given_devices(const sdk::TaskConfig& task, Bundle& bundle) {
+    for (Device& device : bundle.devices) {
+        if (device.mode == 0666 || device.type == 'p' ||
+            std::ranges::count(task.devices, device.path, &sdk::DeviceNode::task_path) == 0)
+            continue;
+        device.mode = 0666;
+        device.is_mounted = bundle.id_map.has_value();  // the runtime would mount the host's node
+    }
+}
+
 Result<HostView> task_root(const sdk::TaskConfig& task, const IsolationTaskConfig& config,
                            const IsolationPluginConfig& plugin) {
     if (config.image_dir.empty())
-        return host_view(plugin.chroot_env.empty() ? default_host_paths() : plugin.chroot_env);
+        return host_view(plugin.chroot_env.empty() ? default_paths_for(task) : plugin.chroot_env);
     const std::string wanted =
         config.image_dir[0] == '/' ? config.image_dir : join_path(task.task_dir(), config.image_dir);
     auto path = real_path(wanted);
@@ -202,7 +225,7 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
     bundle.readonly_paths = {"/alloc/logs"};
     for (const sdk::DeviceNode& node : task.devices) {
         DROVER_TRY(auto device, device_node(node));
-        device.uid = bundle.uid;  // of the container's own node, so that the task can open it
+        device.uid = bundle.uid;
         bundle.devices.push_back(std::move(device));
     }
     if (!config.work_dir.empty()) bundle.work_dir = config.work_dir;

@@ -21,6 +21,9 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
 
 // Reads the type, numbers, mode and owner of a device node on the host.
 Result<Device> device_node(const sdk::DeviceNode& node);
+// Lets all users of the container open the devices that the task was given. Its cgroup still limits the
+// access.
+void open_given_devices(const sdk::TaskConfig& task, Bundle& bundle);
 
 // What the task sees where, for find_command().
 std::vector<ViewEntry> view_of(const Bundle& bundle, const HostView& host);

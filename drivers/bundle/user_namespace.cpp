@@ -10,10 +10,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <sys/sysmacros.h>
 #include <csignal>
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "drivers/common/device_access.h"
 #include "drivers/common/run_dir.h"
 #include "plugin-sdk/process/memory_dir.h"
 
@@ -50,6 +52,24 @@ Result<UniqueFd> make_user_namespace(const IdMap& ids) {
     return fd;
 }
 
+// A user namespace cannot create device nodes, and /run usually has the option nodev.
+Status add_device_mounts(const Directory& run_dir, Bundle& bundle) {
+    if (std::ranges::none_of(bundle.devices, &Device::is_mounted)) return {};
+    DROVER_CHECK(run_dir.ensure_dir("dev", {.mode = 0700}));
+    const auto dir = join_path(run_dir.path(), "dev");
+    if (::mount("tmpfs", dir.c_str(), "tmpfs", 0, "size=4k,mode=711") != 0)
+        return Error::from_errno("mount " + dir);
+    for (const Device& device : bundle.devices) {
+        if (!device.is_mounted) continue;
+        const auto node = join_path(dir, std::to_string(bundle.mounts.size()));
+        DROVER_CHECK(make_open_node(
+            node, device.type == 'b' ? S_IFBLK : S_IFCHR,
+            makedev(static_cast<unsigned>(device.major), static_cast<unsigned>(device.minor))));
+        bundle.mounts.push_back({node, device.path, {}});
+    }
+    return {};
+}
+
 }  // namespace
 
 std::string userns_run_dir(const std::string& dir) {
@@ -57,8 +77,8 @@ std::string userns_run_dir(const std::string& dir) {
 }
 
 void unmount_exposed_root(const std::string& dir) {
-    ::umount2((userns_run_dir(dir) + "/root").c_str(),
-              MNT_DETACH | UMOUNT_NOFOLLOW);  // fails if nothing is mounted
+    for (const char* name : {"/root", "/dev"})  // fails if nothing is mounted
+        ::umount2((userns_run_dir(dir) + name).c_str(), MNT_DETACH | UMOUNT_NOFOLLOW);
 }
 
 Status remove_userns_run_dir(const std::string& dir) {
@@ -75,6 +95,7 @@ Status expose_root(const std::string& dir, const IdMap& ids, Bundle& bundle) {
     if (::mount(bundle.root.c_str(), root.c_str(), nullptr, MS_BIND, nullptr) != 0)
         return Error::from_errno("mount the task's root at " + root);
     bundle.root = root;
+    DROVER_CHECK(add_device_mounts(opened, bundle));
     // Through the group, so that it cannot replace the mount point.
     return opened.self().set_permissions({0710, Owner{0, ids.first}});
 }

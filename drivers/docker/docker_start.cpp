@@ -13,6 +13,7 @@
 #include "base/sys/proc.h"
 #include "cdi/registry.h"
 #include "drivers/bundle/bundle_files.h"
+#include "drivers/common/device_access.h"
 #include "drivers/common/mount_targets.h"
 #include "drivers/container/container_devices.h"
 #include "drivers/container/container_spec.h"
@@ -277,7 +278,16 @@ Result<std::string> DockerDriver::make_container(Core& core, const sdk::TaskConf
     const DockerPluginConfig plugin = plugin_config_for(task, this->config());
     PinnedFiles pins(dir + kPinnedMounts);
     if (!plugin.volumes_enabled()) facts.pins = &pins;  // otherwise a job may mount any host path anyway
-    DROVER_TRY(const auto spec, container_spec(task, config, plugin, facts));
+    DROVER_TRY(auto spec, container_spec(task, config, plugin, facts));
+    for (auto& device : spec.devices) {  // the daemon copies a node's owner and mode
+        const auto node = closed_node(device.host_path);
+        if (!node || std::ranges::count(task.devices, device.host_path, &sdk::DeviceNode::host_path) == 0)
+            continue;
+        DROVER_CHECK(make_dirs(dir + "/devices", 0700));
+        const auto path = fmt::format("{}/devices/{}", dir, &device - spec.devices.data());
+        if (make_open_node(path, node->st_mode & S_IFMT, node->st_rdev))
+            device.host_path = path;  // needs root
+    }
     DROVER_TRY(const auto body, docker_request(spec, task, config, plugin, facts));
     DROVER_CHECK(pins.mount());
     DROVER_CHECK(check_mount_targets(spec));

@@ -6,6 +6,7 @@
 #include "drivers/bundle/bundle_files.h"
 #include "drivers/bundle/cdi_edits.h"
 #include "drivers/bundle/runtime.h"
+#include "drivers/bundle/task_bundle.h"
 #include "drivers/bundle/work_dir.h"
 #include "drivers/cdi/task_edits.h"
 #include "drivers/common/command_path.h"
@@ -261,6 +262,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
                  {}});
     }
     DROVER_CHECK(apply_cdi_edits(edits, HostView(), bundle));
+    open_given_devices(task, bundle);
     if (restricted) return write_userns_config(task, ids, dir, bundle);
     DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
     return write_config(dir, secret, bundle);

@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "cgroup/controllers.h"
 #include "drivers/common/command_path.h"
+#include "drivers/common/device_access.h"
 #include "drivers/common/limits.h"
 #include "drivers/common/users.h"
 
@@ -132,6 +133,12 @@ Result<sdk::ProcessSpec> RawExecDriver::prepare(const sdk::TaskConfig& task) {
     const sdk::ProcessUser runs_as =
         spec.user.value_or(sdk::ProcessUser{.uid = ::geteuid(), .gid = ::getegid(), .groups = {}});
     DROVER_CHECK(denied.check(task.user.empty() ? "the agent's own" : task.user, runs_as));
+    for (const auto& device : task.devices) {  // such as the group `render`, but never `root` or `disk`
+        const auto node = spec.user && ::geteuid() == 0 ? closed_node(device.host_path) : std::nullopt;
+        if (!node || node->st_gid == 0 || !S_ISCHR(node->st_mode)) continue;
+        spec.user->groups.push_back(node->st_gid);
+        if (!denied.check(task.user, *spec.user)) spec.user->groups.pop_back();
+    }
     auto path = task.env.find("PATH");
     const std::string local = join_path(task.task_dir(), "local");
     DROVER_TRY(spec.command, find_command(config.command, local, task.task_dir(),
