@@ -14,14 +14,6 @@ constexpr uint32_t kAccountingLevel = 2, kUsageRewindLevel = 3;
 constexpr double kAssumedCoreMhz = 1000;      // for a node that reports no core count
 constexpr double kChargedUnitsMax = 100'000;  // per allocation, so that sums cannot overflow
 
-// Counts the devices, such as MIG instances, into which the card at this PCI address is partitioned.
-int partitions_of_card(const model::Node& node, const std::string& card) {
-    int count = 0;
-    for (const auto& group : node.node_resources().devices())
-        for (const auto& device : group.instances()) count += device.locality().pci_bus_id() == card;
-    return card.empty() ? 1 : std::max(1, count);
-}
-
 UsageRate rate_on_node(const model::AllocatedResources& resources, const model::Node& node) {
     int64_t parts = 0;
     for (const auto& [name, task] : resources.tasks())

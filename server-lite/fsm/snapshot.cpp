@@ -207,11 +207,10 @@ Status StateReader::put(ParsedRecord& record) {
         auto& usage = usages_[std::string(alloc.brief.node_id)];
         if (holds_resources(alloc)) add_usage(usage, *record.with_resources);
         if (takes_quota(alloc))
-            quota_uses_[record.with_resources->namespace_()].add(
-                QuotaUse(record.with_resources->allocated_resources()));
+            quota_uses_[record.with_resources->namespace_()].add(QuotaUse(*record.with_resources));
         if (is_stopping(alloc))
             stopping_uses_[pair_key(alloc.brief.ns, alloc.brief.node_id)].add(
-                QuotaUse(record.with_resources->allocated_resources()));
+                QuotaUse(*record.with_resources));
         if (holds_resources(alloc))
             count_requests(state_.request_mix, alloc, record.with_resources->allocated_resources(), 1);
         index_replica_at_risk(state_, nullptr, &alloc);

@@ -330,14 +330,14 @@ void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* 
     if (of_quota == 0) return;
     auto [found, fresh] = quota_use_.try_emplace(given->namespace_());
     if (fresh) found->second = s_.quota_use_of(given->namespace_());
-    found->second.add(QuotaUse(given->allocated_resources()), of_quota);
+    found->second.add(QuotaUse(*given), of_quota);
 }
 
 void StateWriter::count_stopping(const model::Allocation& alloc, int by) {
     const auto key = pair_key(alloc.namespace_(), alloc.node_id());
     const auto* known = s_.stopping_use.find(key);
     QuotaUse use = known ? **known : QuotaUse();
-    use.add(QuotaUse(alloc.allocated_resources()), by);
+    use.add(QuotaUse(alloc), by);
     if (use.allocs == 0)
         s_.stopping_use.erase(key);
     else

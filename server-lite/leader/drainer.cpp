@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/clock_skew.h"
+#include "model/node_faults.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/new_evals.h"
@@ -39,6 +40,10 @@ int64_t deadline(const Term& term, SuspendDetector& awake, const model::DrainStr
     return std::max(due, since + std::min(length, term.replica().config.failover_heartbeat_ttl()));
 }
 
+bool has_work_to_move(const model::Node& node) {
+    return node.has_drain_strategy() || node.attributes().contains(model::kEvacuatedDevices);
+}
+
 // Replicas may have started or failed while there was no leader, so a new one first lets the clients report.
 bool awaits_client_reports(const Term& term, const model::DrainStrategy& strategy) {
     constexpr int64_t kReportsNs = 10 * kSecond;
@@ -50,13 +55,13 @@ bool awaits_client_reports(const Term& term, const model::DrainStrategy& strateg
 
 void Drainer::begin(const State& state) {
     state.nodes.each([&](std::string_view, const NodePtr& node) {
-        if (node->has_drain_strategy()) term_.post([this, id = node->id()] { look(id); });
+        if (has_work_to_move(*node)) term_.post([this, id = node->id()] { look(id); });
     });
 }
 
 void Drainer::changed(const Effects& effects) {
     for (const auto& id : effects.nodes)
-        if (const auto node = effects.state->node(id); node && node->has_drain_strategy())
+        if (const auto node = effects.state->node(id); node && has_work_to_move(*node))
             term_.post([this, id] { look(id); });
 }
 
@@ -66,6 +71,8 @@ void Drainer::look(const std::string& node_id) {
     const auto node = state->node(node_id);
     if (!node || !node->has_drain_strategy()) {
         ending_.erase(node_id);
+        if (node && has_work_to_move(*node) && move_some(node_id))
+            return arm(node_id, replica_.runtime.unix_now() + kSecond);
         if (auto timer = timers_.find(node_id); timer != timers_.end()) {
             term_.cancel(timer->second.id);
             timers_.erase(timer);
@@ -121,13 +128,17 @@ bool Drainer::move_some(const std::string& node_id) {
     if (moving_) return true;
     const auto state = replica_.store.snapshot();  // has what was moved last
     const auto node = state->node(node_id);
-    if (!node || !node->has_drain_strategy() || drainable_allocs(*state, node_id).empty()) return false;
+    if (!node) return false;
+    const bool drains = node->has_drain_strategy();
+    if ((drains ? drainable_allocs(*state, node_id) : allocs_to_evacuate(*state, *node)).empty())
+        return false;
     if (awaits_client_reports(term_, node->drain_strategy())) return true;
     cmd::Command command;
     auto& move = *command.mutable_alloc_transition();
     std::set<JobId> jobs;
     if (stores_results(*state)) move.set_decided_at(state->index);
-    for (const auto& record : next_to_drain(*state, *node, replica_.runtime.unix_now())) {
+    for (const auto& record :
+         (drains ? next_to_drain : next_to_evacuate)(*state, *node, replica_.runtime.unix_now())) {
         const auto& alloc = *record->alloc;
         (*move.mutable_transitions())[alloc.id()].set_migrate(true);
         if (!jobs.insert({alloc.namespace_(), alloc.job_id()}).second) continue;

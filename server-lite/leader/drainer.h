@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Drainer: moves service allocations off a draining node, of each group as many at a time as its migrate
-// block allows; ends the drain when nothing is left, and at its deadline moves what is.
+// block allows; ends the drain when nothing is left, and at its deadline moves what is. Also moves services
+// off the devices that a node evacuates.
 #pragma once
 #include <atomic>
 #include <map>

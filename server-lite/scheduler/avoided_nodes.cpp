@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/avoided_nodes.h"
 
+#include "model/node_faults.h"
 #include "model/status.h"
 
 namespace drover::server {
@@ -8,14 +9,29 @@ namespace {
 
 constexpr int kFailuresToAvoid = 3;
 
+// The create indexes of a job's allocations on one node.
 struct NodeOutcomes {
-    int failures = 0;
-    bool succeeded = false;
-    uint64_t last_failed = 0, first_running = UINT64_MAX;  // create indexes
+    std::vector<uint64_t> failed, succeeded, running;
+    uint64_t last_failed = 0;
+    uint64_t last_worked = 0;
+    int64_t streak = 0;  // the failures after last_worked
 
-    // A running allocation is evidence once it has outlived one that was placed no earlier.
-    bool works_since(uint64_t index) const { return succeeded || first_running <= index; }
+    // A running allocation has worked once it has outlived one that was placed no earlier.
+    void summarize() {
+        for (const uint64_t index : failed) last_failed = std::max(last_failed, index);
+        for (const uint64_t index : succeeded) last_worked = std::max(last_worked, index);
+        for (const uint64_t index : running)
+            if (index <= last_failed) last_worked = std::max(last_worked, index);
+        streak = std::ranges::count_if(failed, [this](uint64_t index) { return index > last_worked; });
+    }
 };
+
+// Where the job has worked before, the failures may be its own. Such a node gets another try, at intervals
+// that grow with its streak.
+bool is_due_for_retry(const NodeOutcomes& node, const std::vector<uint64_t>& successes) {
+    const auto is_later = [&](uint64_t index) { return index > node.last_failed; };
+    return node.last_worked > 0 && std::ranges::count_if(successes, is_later) >= node.streak * node.streak;
+}
 
 // Returns true if all of the job's allocations could run, one after another, wherever one of them has.
 bool has_interchangeable_allocations(const model::Job& job) {
@@ -41,28 +57,29 @@ std::vector<NodePtr> avoided_nodes(const State& state, const model::Job& job,
             continue;
         const auto& brief = record->brief;
         auto& outcomes = nodes[brief.node_id];
-        if (has_failed(record)) {
-            ++outcomes.failures;
-            outcomes.last_failed = std::max(outcomes.last_failed, brief.create_index);
-        } else if (brief.client_status == model::kAllocClientRunning) {
-            outcomes.first_running = std::min(outcomes.first_running, brief.create_index);
-        } else {
-            outcomes.succeeded |=
-                brief.client_status == model::kAllocClientComplete && !brief.server_terminal;
-        }
+        if (has_failed(record))
+            outcomes.failed.push_back(brief.create_index);
+        else if (brief.client_status == model::kAllocClientRunning)
+            outcomes.running.push_back(brief.create_index);
+        else if (brief.client_status == model::kAllocClientComplete && !brief.server_terminal)
+            outcomes.succeeded.push_back(brief.create_index);
     }
-    const auto is_suspect = [](const NodeOutcomes& one) {
-        return one.failures >= kFailuresToAvoid && !one.works_since(one.last_failed);
-    };
-    NodeOutcomes elsewhere;
-    for (const auto& [id, outcomes] : nodes)
-        if (const auto node = state.node(id); node && node_ready(*node) && !is_suspect(outcomes)) {
-            elsewhere.succeeded |= outcomes.succeeded;
-            elsewhere.first_running = std::min(elsewhere.first_running, outcomes.first_running);
-        }
+    std::vector<uint64_t> successes;  // on the nodes that remain available
+    uint64_t first_running = UINT64_MAX;
+    for (auto& [id, outcomes] : nodes) {
+        outcomes.summarize();
+        const auto node = state.node(id);
+        if (!node || !node_ready(*node) || outcomes.streak >= kFailuresToAvoid ||
+            node->attributes().contains(model::kNodeCheckFailure))
+            continue;
+        successes.insert(successes.end(), outcomes.succeeded.begin(), outcomes.succeeded.end());
+        for (const uint64_t index : outcomes.running) first_running = std::min(first_running, index);
+    }
     std::vector<NodePtr> avoided;
     for (const auto& [id, outcomes] : nodes)
-        if (is_suspect(outcomes) && elsewhere.works_since(outcomes.last_failed))
+        if (outcomes.streak >= kFailuresToAvoid &&
+            (!successes.empty() || first_running <= outcomes.last_failed) &&
+            !is_due_for_retry(outcomes, successes))
             if (auto node = state.node(id)) avoided.push_back(std::move(node));
     std::ranges::sort(avoided, {}, &model::Node::id);
     return avoided;

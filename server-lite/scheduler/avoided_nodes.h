@@ -6,6 +6,8 @@
 
 namespace drover::server {
 
+inline constexpr const char* kNodeCheckFails = "node check failing";
+
 inline constexpr char kNodeAvoided[] = "the job keeps failing on the node";
 
 // Returns the nodes where at least three of `allocs` have failed and none works, while one works on another

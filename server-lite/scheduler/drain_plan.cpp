@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/drain_plan.h"
 
+#include "model/node_faults.h"
 #include "model/status.h"
 #include "model/template_errors.h"
 #include "server-lite/scheduler/fallback.h"
@@ -53,23 +54,9 @@ bool has_failing_template(const AllocRecord& record) {
 
 }  // namespace
 
-std::vector<AllocPtr> drainable_allocs(const State& state, const std::string& node_id) {
-    auto records = state.node_allocs(node_id);
-    std::erase_if(records, [](const AllocPtr& record) {
-        return record->brief.terminal() || model::runs_to_completion(record->job->type()) ||
-               !stays_on_node(*record->alloc) || drains_last(*record);
-    });
-    return records;
-}
-
-std::map<AllocPtr, std::string> find_unmovable(const State& current, const model::Node& node,
-                                               const std::vector<AllocPtr>& records, int64_t now) {
+std::map<AllocPtr, std::string> try_to_move(const State& current, const std::vector<AllocPtr>& records,
+                                            int64_t now) {
     State state = current;
-    if (node_ready(node)) {
-        const auto closed = std::make_shared<model::Node>(node);
-        closed->set_scheduling_eligibility(std::string(model::kNodeIneligible));
-        state.nodes.put(closed);
-    }
     std::map<AllocPtr, std::string> unmovable;
     Seeded seeded(0);
     for (const auto& [key, one] : by_group(current, records)) {
@@ -109,6 +96,26 @@ std::map<AllocPtr, std::string> find_unmovable(const State& current, const model
     return unmovable;
 }
 
+std::vector<AllocPtr> drainable_allocs(const State& state, const std::string& node_id) {
+    auto records = state.node_allocs(node_id);
+    std::erase_if(records, [](const AllocPtr& record) {
+        return record->brief.terminal() || model::runs_to_completion(record->job->type()) ||
+               !stays_on_node(*record->alloc) || drains_last(*record);
+    });
+    return records;
+}
+
+std::map<AllocPtr, std::string> find_unmovable(const State& current, const model::Node& node,
+                                               const std::vector<AllocPtr>& records, int64_t now) {
+    State state = current;
+    if (node_ready(node)) {
+        const auto closed = std::make_shared<model::Node>(node);
+        closed->set_scheduling_eligibility(std::string(model::kNodeIneligible));
+        state.nodes.put(closed);
+    }
+    return try_to_move(state, records, now);
+}
+
 std::vector<AllocPtr> next_to_drain(const State& state, const model::Node& node, int64_t now) {
     const auto remaining = drainable_allocs(state, node.id());
     std::vector<AllocPtr> next, allowed;
@@ -134,6 +141,33 @@ std::vector<AllocPtr> next_to_drain(const State& state, const model::Node& node,
     if (single.size() < remaining.size())
         std::erase_if(allowed, [&](const AllocPtr& one) { return single.contains(one); });
     return allowed;
+}
+
+std::vector<AllocPtr> allocs_to_evacuate(const State& state, const model::Node& node) {
+    if (!node.attributes().contains(model::kEvacuatedDevices)) return {};
+    auto records = drainable_allocs(state, node.id());
+    std::erase_if(records, [&](const AllocPtr& record) { return !has_evacuated_device(state, *record); });
+    return records;
+}
+
+std::vector<AllocPtr> next_to_evacuate(const State& state, const model::Node& node, int64_t now) {
+    // The state does not have the beginning of an evacuation, so all recent outages use the budget.
+    const StopOperation operation{StopOperation::Drain, now, now - kHour};
+    std::vector<AllocPtr> next;
+    for (auto& [key, one] : by_group(state, allocs_to_evacuate(state, node))) {
+        // A replacement that has yet to be placed may need the capacity that seems free.
+        if (!one.group || awaits_scheduling(state, *one.job)) continue;
+        StopBudget budget(state, *one.job, *one.group, operation);
+        budget.sort(one.records);
+        for (const auto& record : one.records) {
+            if (budget.check(*record)) continue;
+            budget.take(*record);
+            next.push_back(record);
+        }
+    }
+    const auto unmovable = try_to_move(state, next, now);
+    std::erase_if(next, [&](const AllocPtr& record) { return unmovable.contains(record); });
+    return next;
 }
 
 }  // namespace drover::server

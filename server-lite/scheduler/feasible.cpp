@@ -283,7 +283,22 @@ std::string GroupFeasibility::class_reason(const model::Node& node) const {
     if (!daemon_option_.empty() && node.attributes().contains(model::kDockerServedBy))
         return "missing Docker daemon for " + daemon_option_;
     if (auto reason = isolation_reason(node); !reason.empty()) return reason;
+    if (lacks_cdi(node)) return "no CDI specification for the GPUs; run `drover doctor` on the node";
     return plugin_option_reason(group_, node);
+}
+
+// An image has no driver libraries, and the oci plugin adds them only through CDI.
+bool GroupFeasibility::lacks_cdi(const model::Node& node) const {
+    return std::ranges::any_of(devices_.device_requests, [&](const HardwareRequest::DeviceRequest& request) {
+        const auto& driver = devices_.tasks[request.task].info->driver();
+        if (driver != model::kOciDriver &&
+            (driver != model::kDockerDriver || !node.attributes().contains(model::kDockerServedBy)))
+            return false;
+        return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
+            return group.attributes().contains("cdi_missing") &&
+                   device_named(*request.options[0].request, group);
+        });
+    });
 }
 
 std::string GroupFeasibility::isolation_reason(const model::Node& node) const {

@@ -63,6 +63,9 @@ std::string exhausted(const model::Node& node, const NodeUsage& held, const Node
                          is_listed(other) != is_listed(key))
                     parts += kDeviceParts;  // the card was divided anew between the two
             if (parts > kDeviceParts) return "device oversubscribed";
+            if (const auto taken = held.devices.find(key); taken != held.devices.end())
+                for (const auto& tenant : wanted.tenants)
+                    if (!taken->second.admits(tenant)) return "device shared with another namespace";
         }
         for (const auto& [numa, memory_mb] : placed.bound_memory_mb)
             if (!hardware.has_memory(static_cast<int>(numa), memory_mb, held)) return "memory";

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/amounts.h"
+#include "server-lite/scheduler/avoided_nodes.h"
 #include "server-lite/scheduler/forecast_quota.h"
 #include "server-lite/scheduler/node_cache.h"
 #include "server-lite/scheduler/node_outlook.h"
@@ -330,6 +331,8 @@ class Forecaster {
         for (const auto& alloc : decision.plan.placements()) {
             auto& placed = *out_.add_placements();
             placed.set_node_id(alloc.node_id());
+            placed.set_namespace_(alloc.namespace_());
+            placed.set_isolation(alloc.isolation());
             *placed.mutable_allocated_resources() = alloc.allocated_resources();
             chosen.insert(alloc.node_id());
             reclaims_ |= !alloc.preempted_allocations().empty();
@@ -389,10 +392,12 @@ class Forecaster {
             if (failures.empty() || exceeds_quota(on_empty_nodes.eval) ||
                 waits_for_quota_alone(on_empty_nodes.eval))
                 return;
-            // Neither the release of a CSI volume's claims nor the return of a host volume is simulated.
+            // Neither the release of a CSI volume's claims nor the return of a host volume or node is
+            // simulated.
             for (const auto& [group, metric] : failures)
                 if (metric.constraint_filtered().contains(std::string(kNoCsiVolumes)) ||
-                    metric.dimension_exhausted().contains(std::string(kVolumeFault)))
+                    metric.dimension_exhausted().contains(std::string(kVolumeFault)) ||
+                    metric.dimension_exhausted().contains(kNodeCheckFails))
                     return;
         }
         out_.set_outcome(model::Forecast::NEVER_FITS);

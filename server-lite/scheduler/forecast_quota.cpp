@@ -15,7 +15,7 @@ constexpr int kOverridesMax = 3, kFittingOverridesMax = 20;
 constexpr int64_t kLapseMinNs = kHour, kLapseMaxNs = 24 * kHour;
 
 QuotaDimensions guarantee_of(const State& state, std::string_view quota, const model::Job& job) {
-    return dimensions_of(quota_limit_in(state, quota, job.region()).guaranteed());
+    return dimensions_of(state, quota_limit_in(state, quota, job.region()).guaranteed());
 }
 
 // Lists other jobs' allocations that were placed since `time` on the reserved nodes or, without any, in the
@@ -33,7 +33,7 @@ std::vector<AllocPtr> later_allocs_with_guarantee(const State& state, const mode
             return true;
         const auto guarantee = guarantee_of(state, quota_name_of(state, alloc.ns), job);
         return std::ranges::none_of(guarantee, [&](const QuotaDimension& dimension) {
-            return dimension.of(QuotaUse(record->alloc->allocated_resources())) > 0;
+            return dimension.of(QuotaUse(*record->alloc)) > 0;
         });
     });
     return out;
@@ -55,7 +55,7 @@ bool was_overridden(const State& state, const model::Job& job, const model::Fore
     return std::ranges::any_of(quotas, [&](std::string_view quota) {
         QuotaUse use;
         for (const auto& record : allocs_of_quota(state, quota))
-            if (outlasts(*record)) use.add(QuotaUse(record->alloc->allocated_resources()));
+            if (outlasts(*record)) use.add(QuotaUse(*record->alloc));
         return std::ranges::all_of(guarantee_of(state, quota, job), [&](const QuotaDimension& dimension) {
             return dimension.of(use) <= dimension.amount;
         });

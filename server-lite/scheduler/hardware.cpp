@@ -91,7 +91,8 @@ Hardware hardware_of(const model::Node& node) {
         for (const auto& device : group.instances()) {
             const auto& place = device.locality();
             if (!place.pci_bus_id().empty()) ++on_card[place.pci_bus_id()];
-            out.devices.push_back({device_key(group, device.id()), &device, number(place.link_group()),
+            out.devices.push_back({device_key(group, device.id()), gpu_key(node.id(), device.id()), &device,
+                                   number(place.link_group()),
                                    place.has_numa_node() ? static_cast<int>(place.numa_node()) : only,
                                    number(place.pci_switch())});
         }

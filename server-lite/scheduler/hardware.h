@@ -17,7 +17,8 @@ struct Hardware {
         bool fast;
     };
     struct Device {
-        std::string key;  // key in NodeUsage::devices
+        std::string key;       // key in NodeUsage::devices
+        uint64_t cluster_key;  // see gpu_key()
         const model::NodeDevice* info;
         int link, numa, pci_switch;  // equal for devices that share that link group, NUMA node or switch
         // The number of direct links to each of `devices`. If it is empty, the device is directly linked to

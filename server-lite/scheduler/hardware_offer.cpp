@@ -332,6 +332,19 @@ std::optional<double> HardwareRequest::Option::share_in(const Hardware::Group& g
     return share;
 }
 
+std::vector<int64_t> HardwareRequest::free_parts(const Hardware& hardware, const NodeUsage& usage) const {
+    auto parts = hardware.free_parts(usage);
+    for (const auto& group : hardware.groups)
+        for (size_t at = group.first; group.gpu && at < group.end; ++at) {
+            const auto& gpu = hardware.devices[at];
+            const bool is_shared = parts[at] > 0 && parts[at] < kDeviceParts;
+            if ((is_shared && !usage.devices.at(gpu.key).admits(tenant)) ||
+                (only_gpus_of && !only_gpus_of->shares(gpu.cluster_key)))
+                parts[at] = 0;
+        }
+    return parts;
+}
+
 HardwareRequest HardwareRequest::of(const model::TaskGroup& group) {
     HardwareRequest out;
     const auto option = [](const model::RequestedDevice& request) {
@@ -367,6 +380,7 @@ std::optional<double> share_of(const HardwareRequest::Option& option, const mode
     const int64_t replicas = std::max<int64_t>(1, sharing.replicas());
     const int64_t has = sharing.memory_mb() > 0 ? sharing.memory_mb() : memory_mb;
     if (option.memory_mb > has) return std::nullopt;
+    if (option.avoids_mps && sharing.enforced() && group.vendor() == "nvidia") return 0;
     auto [part, whole] = std::pair<int64_t, int64_t>(1, replicas);
     if (option.memory_mb > 0 && sharing.memory_mb() > 0)
         std::tie(part, whole) = std::pair(option.memory_mb, has);
@@ -379,7 +393,7 @@ std::optional<double> share_of(const HardwareRequest::Option& option, const mode
 std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
                                             const NodeUsage& usage, std::string* lacks,
                                             const RemainderCost& cost) {
-    auto free_parts = hardware.free_parts(usage);
+    auto free_parts = ask.free_parts(hardware, usage);
     for (const auto& request : ask.device_requests) {
         if (has_enough_devices(request, hardware, free_parts)) continue;
         if (lacks) *lacks = kNoDevices;

@@ -22,6 +22,7 @@ struct HardwareRequest {
         const model::RequestedDevice* request;
         int64_t memory_mb;        // 0 if unspecified
         int64_t smallest_mb = 0;  // memory of the cluster's smallest matching device; 0 if unknown
+        bool avoids_mps = false;  // takes a whole GPU where a share would use MPS
         // Returns share_of() for the group, cached by device model.
         std::optional<double> share_in(const Hardware::Group& group) const;
         mutable boost::unordered_flat_map<size_t, std::optional<double>> shares = {};
@@ -33,6 +34,11 @@ struct HardwareRequest {
     };
     std::vector<Task> tasks;
     std::vector<DeviceRequest> device_requests;
+    GpuTenant tenant;
+    const QuotaUse* only_gpus_of = nullptr;  // if set, only the GPUs that it shares are available
+
+    // Like Hardware::free_parts(), but 0 for the GPUs that this request may not use.
+    std::vector<int64_t> free_parts(const Hardware& hardware, const NodeUsage& usage) const;
 
     static HardwareRequest of(const model::TaskGroup& group);
     static HardwareRequest devices_of(const model::TaskGroup& group);  // without the cores

@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/job_blockers.h"
 
 #include "model/status.h"
+#include "server-lite/scheduler/avoided_nodes.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/forecast.h"
 #include "server-lite/scheduler/rollout.h"
@@ -117,10 +118,13 @@ QueueReason queue_reason(const model::Evaluation& eval, const model::Forecast& f
     const auto quota = quota_forecast(eval);
     if (quota.outcome() != model::Forecast::UNKNOWN && forecast.outcome() != model::Forecast::NEVER_FITS)
         return {quota.outcome() == model::Forecast::QUOTA ? "quota" : "never-fits", quota.description()};
-    for (const auto& [group, metric] : eval.failed_tg_allocs())
-        if (forecast.outcome() == model::Forecast::UNKNOWN &&
-            metric.dimension_exhausted().contains(std::string(kVolumeFault)))
+    for (const auto& [group, metric] : eval.failed_tg_allocs()) {
+        if (forecast.outcome() != model::Forecast::UNKNOWN) break;
+        if (metric.dimension_exhausted().contains(std::string(kVolumeFault)))
             return {"capacity", "waiting for a host volume that is unavailable"};
+        if (metric.dimension_exhausted().contains(kNodeCheckFails))
+            return {"capacity", "waiting for a node whose check fails; see drover health"};
+    }
     switch (forecast.outcome()) {
         case model::Forecast::NEVER_FITS:
             return {"never-fits", forecast.description()};

@@ -56,13 +56,13 @@ bool overbooks_quota(const State& state, const model::Job& job, const model::For
     QuotaUse others, needed;
     for (const auto& record : allocs_of_quota(state, quota))
         if (extended.contains(record))
-            needed.add(QuotaUse(record->alloc->allocated_resources()));
+            needed.add(QuotaUse(*record->alloc));
         else if (!ends_before(*record, reservation))
-            others.add(QuotaUse(record->alloc->allocated_resources()));
+            others.add(QuotaUse(*record->alloc));
     for (const auto* other : all)
         if (other->quota() == quota && runs_at(*other, reservation.start())) others.add(reserved_use(*other));
     const auto exceeds = [&](const model::QuotaResources& amounts) {
-        return std::ranges::any_of(dimensions_of(amounts), [&](const QuotaDimension& one) {
+        return std::ranges::any_of(dimensions_of(state, amounts), [&](const QuotaDimension& one) {
             return one.of(needed) > 0 && one.of(others) + one.of(needed) > one.amount;
         });
     };

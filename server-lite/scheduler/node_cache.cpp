@@ -4,8 +4,10 @@
 #include <unordered_map>
 
 #include "model/isolation.h"
+#include "model/node_faults.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/state/accounting.h"
 
 namespace drover::server {
 namespace {
@@ -27,6 +29,15 @@ std::string kind_key(const model::Node& node) {
                            node_ready(node));
     for (const auto& one : has) key += one;
     return key;
+}
+
+void count_gpus_per_card(const model::Node& node, std::map<DeviceModel, int>& counts) {
+    for (const auto& group : node.node_resources().devices()) {
+        if (group.type() != "gpu" || group.instances().empty()) continue;
+        int& fewest = counts.try_emplace({group.vendor(), group.type(), group.name()}, INT_MAX).first->second;
+        for (const auto& gpu : group.instances())
+            if (fewest > 1) fewest = std::min(fewest, partitions_of_card(node, gpu.locality().pci_bus_id()));
+    }
 }
 
 // Builds the cache for `state`, reusing the entries in `last` for unchanged nodes. Stored nodes are immutable
@@ -54,8 +65,10 @@ NodeCache updated_cache(const NodeCache& last, const State& state) {
                                    std::make_shared<const Hardware>(hardware_of(*node))});
             out.entries.back().has_gpus = out.entries.back().hardware->gpus > 0;
             out.entries.back().disk_pressure = node->attributes().contains(model::kDiskPressure);
+            out.entries.back().check_fails = node->attributes().contains(model::kNodeCheckFailure);
         }
     });
+    for (const auto& kind : out.kinds) count_gpus_per_card(*kind.sample, out.gpus_per_card);
     return out;
 }
 

@@ -19,6 +19,7 @@ struct NodeCache {
         std::shared_ptr<const Hardware> hardware;
         bool has_gpus = false;  // saves reading `hardware`
         bool disk_pressure = false;
+        bool check_fails = false;
     };
     // Nodes of one kind agree in class, datacenter, pool, readiness, healthy drivers, network modes, the
     // number and sharing of healthy devices, and whether they have a default address.
@@ -30,6 +31,8 @@ struct NodeCache {
     Table<NodePtr> of;           // the node table that this was built from
     std::vector<Entry> entries;  // sorted by node ID
     std::vector<Kind> kinds;
+    // For each model of GPU, the fewest devices that a card with it has. It is above 1 for MIG instances.
+    std::map<DeviceModel, int> gpus_per_card;
 };
 
 // Returns the cache for the nodes in `state`. Each thread keeps its last result, and rereads only the nodes

@@ -64,6 +64,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
         columns_.push_back({nodes_.back(), entry.available, entry.allocs_max, entry.kind,
                             entry.hardware.get(), idle, entry.has_gpus});
         columns_.back().disk_pressure = entry.disk_pressure;
+        if (entry.check_fails) columns_.back().closed = kNodeCheckFails;
     }
     auto next = by_id_.begin();
     state.usage.each([&](std::string_view id, const UsagePtr& usage) {
@@ -76,7 +77,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
 
     existing_ = state.job_allocs(job.namespace_(), job.id());
     for (const auto& node : avoided_nodes(state, job, existing_))
-        if (auto* column = column_of(node->id())) column->avoided = true;
+        if (auto* column = column_of(node->id())) column->closed = kNodeAvoided;
     std::map<std::string_view, NodePtr> others;
     for (const auto& record : existing_)
         if (holds_resources(*record) && !column_of(record->alloc->node_id()))
@@ -163,11 +164,13 @@ void Placer::describe(GroupView& v) {
 
 void Placer::describe_hardware(GroupView& v) const {
     v.hardware = HardwareRequest::of(*v.group);
+    v.hardware.tenant = {job_.namespace_(), isolation_of(state_, job_.namespace_()) != Isolation::Privileged};
     for (const auto& task : v.hardware.tasks) v.prefers_numa |= task.numa == HardwareRequest::Numa::Prefer;
     for (auto& wish : v.hardware.device_requests) {
         v.several_devices |= v.hardware.tasks[wish.task].info->resources().devices_size() > 1;
         double weights = 0;
         for (auto& option : wish.options) {
+            option.avoids_mps = v.hardware.tenant.isolated;  // its clients share files
             weights = std::max(weights, device_affinity_weight(*option.request));
             v.several_devices |= device_count(*option.request) > 1;
             for (const auto& kind : node_cache_->kinds)
@@ -196,7 +199,7 @@ Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUs
     if (v.volumes.has_volumes() && !updated && v.volumes.fault_on(*column.node)) return {kVolumeFault};
     if (column.disk_pressure && !updated && !relieves_disk(column.available, *column.usage, usage, v.need))
         return {"disk nearly full"};
-    if (column.avoided && !updated) return {kNodeAvoided};
+    if (column.closed && !updated) return {column.closed};
     if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};
     const auto& groups = column.job_groups;
     if (v.distinct_hosts_job && !groups.empty()) return {"distinct_hosts"};
@@ -218,7 +221,7 @@ Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUs
         }
     }
     Room out;
-    if (!v.hardware.tasks.empty() && !(updated && device_plugin_down(*column.node, *updated->alloc))) {
+    if (!v.hardware.tasks.empty() && (!updated || v.hardware.device_requests.empty())) {
         out.hardware = choose_hardware(v, column, usage, out.exhausted);
         if (!out.hardware) return out;
     }

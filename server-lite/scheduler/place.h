@@ -124,7 +124,8 @@ class Placer {
     void describe(GroupView& group);
     void describe_hardware(GroupView& group) const;
     // Whether the group fits on the node next to `usage`.
-    // `updated`: an allocation that is updated in place. It keeps volumes and devices whose plugin is down.
+    // `updated`: an allocation that is updated in place. It keeps its devices, and volumes whose plugin is
+    // down.
     Room room(const GroupView& group, const Column& column, const NodeUsage& usage,
               const AllocRecord* updated = nullptr) const;
     Scored score(const GroupView& group, const Column& column, const NodeUsage& usage) const;
@@ -138,6 +139,11 @@ class Placer {
                          const Room& space, Scored& scored) const;
     void note_fragmentation(const GroupView& group, const Scored& scored,
                             model::AllocationMetric& metric) const;
+
+    // A quota counts each GPU that it has a share of. Replaces an option that adds one, if the others have
+    // room.
+    void prefer_counted_gpus(const PlaceRequest& request, PlaceOption& option,
+                             model::AllocationMetric& metric);
 
     // place_rank.cpp: all nodes in order
     Ranking& ranking(GroupView& group);

@@ -39,6 +39,29 @@ std::optional<HardwareOffer> Placer::choose_hardware(const GroupView& v, const C
     return offer_hardware(v.hardware, *column.hardware, usage, &lacks, std::cref(stranded));
 }
 
+void Placer::prefer_counted_gpus(const PlaceRequest& request, PlaceOption& option,
+                                 model::AllocationMetric& metric) {
+    if (quota_.use().shared_gpus.empty()) return;
+    const auto needed = demand(request, &option);
+    bool adds_gpu = false;
+    for (const auto& [kind, gpus] : needed.placed.shared_gpus)
+        for (const auto& [key, parts] : gpus) adds_gpu |= !quota_.use().shares(key);
+    GroupView& v = view(*request.group);
+    const bool has_preference = !v.spreads.empty() || !v.affinities.empty() || v.device_weights > 0 ||
+                                !request.penalty_nodes.empty() || !request.preferred_node.empty();
+    if (!adds_gpu || (has_preference && quota_.lacks(needed).empty())) return;
+
+    auto unconfined = std::exchange(ranking_, nullptr);
+    v.hardware.only_gpus_of = &quota_.use();
+    model::AllocationMetric again;
+    if (auto other = select_node(request, again); other && other->victims.empty()) {
+        option = std::move(*other);
+        metric = std::move(again);
+    }
+    v.hardware.only_gpus_of = nullptr;
+    ranking_ = std::move(unconfined);
+}
+
 double Placer::score_packing(const GroupView& v, const Column& column, const NodeUsage& usage,
                              const Room& space, Scored& s) const {
     s.packs_devices = true;

@@ -41,6 +41,7 @@ std::vector<int64_t> Placer::capacity(const model::TaskGroup& group, const std::
             ++out[at];
             if (v.distinct_hosts_job || v.distinct_hosts_group) break;
             model::Allocation alloc;
+            alloc.set_namespace_(job_.namespace_());
             *alloc.mutable_allocated_resources() = std::move(option->resources);
             add_usage(edit(), alloc);
         }

@@ -28,7 +28,7 @@ QuotaDemand Placer::demand(const PlaceRequest& request, const PlaceOption* optio
     QuotaDemand out{state_, job_, request.rest_of_gang};
     out.replaces = request.replaces;
     if (option)
-        out.placed = QuotaUse(option->resources);
+        out.placed = QuotaUse(option->resources, option->node->id());
     else
         ++out.unplaced[request.group];
     return out;

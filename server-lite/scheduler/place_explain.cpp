@@ -39,7 +39,7 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
                           const NodeUsage& usage) {
     const bool bound =
         device_request.near_cores && ask.tasks[device_request.task].numa == HardwareRequest::Numa::Require;
-    const auto parts = hardware.free_parts(usage);
+    const auto parts = ask.free_parts(hardware, usage);
     DeviceCount most;
     for (const auto& group : hardware.groups) {
         const auto share = option.share_in(group);

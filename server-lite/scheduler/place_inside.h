@@ -14,9 +14,6 @@ int64_t mhz_per_core(const model::Node& node);
 std::pair<int64_t, int64_t> dynamic_ports(const model::Node& node);
 // Whether the plugin of one of the allocation's CSI volumes is missing from the node, or unhealthy.
 bool csi_plugin_down(const model::Node& node, const model::Allocation& alloc);
-// Whether one of the allocation's device groups has no healthy instance. If the devices have failed, and not
-// their plugin, the client fails the task.
-bool device_plugin_down(const model::Node& node, const model::Allocation& alloc);
 
 struct Placer::Column {
     NodePtr node;
@@ -30,7 +27,7 @@ struct Placer::Column {
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
     int64_t reserved_from = 0;  // the start of the last reservation that `usage` includes
     bool disk_pressure = false;
-    bool avoided = false;            // see avoided_nodes()
+    const char* closed = nullptr;    // why the node takes no new allocation of the job
     bool own_stops_changed = false;  // since Placer::withhold() added the reservations to `usage`
 
     bool reserved() const { return reserved_from != 0; }

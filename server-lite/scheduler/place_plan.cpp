@@ -94,19 +94,6 @@ bool csi_plugin_down(const model::Node& node, const model::Allocation& alloc) {
     return false;
 }
 
-bool device_plugin_down(const model::Node& node, const model::Allocation& alloc) {
-    const auto is_reported = [&](const model::AllocatedDeviceResource& held) {
-        return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
-            return group.vendor() == held.vendor() && group.type() == held.type() &&
-                   group.name() == held.name() &&
-                   std::ranges::any_of(group.instances(), [](const auto& one) { return one.healthy(); });
-        });
-    };
-    for (const auto& [name, task] : alloc.allocated_resources().tasks())
-        if (!std::ranges::all_of(task.devices(), is_reported)) return true;
-    return false;
-}
-
 bool Placer::suits(const model::TaskGroup& group, const model::Node& node, const AllocRecord& record) {
     if (!in_pool(job_, node) || !in_datacenters(job_, node)) return false;
     auto& feasibility = view(group).feasibility;

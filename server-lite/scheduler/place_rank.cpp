@@ -55,7 +55,8 @@ void Placer::rank_all(GroupView& v) {
     const auto score_of = [&](const Column& column) {
         const auto& usage = *column.usage;
         if (!column.has_gpus || !idle_alike || usage.allocs > 0 || !usage.devices.empty() ||
-            usage.used != model::Comparable() || !column.job_groups.empty())
+            usage.used != model::Comparable() || !column.job_groups.empty() || column.closed ||
+            column.disk_pressure)
             return score(v, column, usage);
         const auto& has = column.available;
         const auto [known, fresh] = idle_scores.try_emplace(

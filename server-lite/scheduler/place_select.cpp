@@ -37,6 +37,7 @@ std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::Al
         withhold();
         option = select_node(request, metric);
     }
+    if (option) prefer_counted_gpus(request, *option, metric);
     const auto lacks = fit_quota(request, option, metric);
     if (option && lacks.empty()) return option;
     metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());
@@ -90,7 +91,8 @@ std::optional<PlaceOption> Placer::select_among_all(const PlaceRequest& request,
     metric.set_nodes_evaluated(std::ssize(nodes_));
     r.unfit.put(metric);
     for (const auto& [score, at] : top) note_score(request, v, columns_[at], r.scored[at], metric);
-    return option || !evicts() ? std::move(option) : evict_somewhere(request, metric);
+    return option || !evicts() || v.hardware.only_gpus_of ? std::move(option)
+                                                          : evict_somewhere(request, metric);
 }
 
 std::optional<PlaceOption> Placer::select_only(const PlaceRequest& request, model::AllocationMetric& metric) {

@@ -132,8 +132,7 @@ VictimPtr Victims::of(const AllocPtr& record) const {
         for (const auto& member : victim->allocs) gangs_[member.get()] = victim;
     }
     if (!state_.quotas.empty() && takes_quota(*record))
-        for (const auto& member : victim->allocs)
-            victim->use.add(QuotaUse(member->alloc->allocated_resources()));
+        for (const auto& member : victim->allocs) victim->use.add(QuotaUse(*member->alloc));
     return victim;
 }
 

@@ -9,23 +9,26 @@
 
 namespace drover::server {
 
-// Returns the usage of the devices that match the limit's name, in kDeviceParts per device.
-int64_t devices_of(const QuotaUse& use, const model::RequestedDevice& limit);
+struct NodeCache;
 
 // One amount in a quota. Points into the quota.
 struct QuotaDimension {
     std::string_view name, unit;
     int64_t amount = 0;
     int64_t (*scalar)(const QuotaUse&) = nullptr;
-    const model::RequestedDevice* device = nullptr;  // set instead of `scalar`
+    const model::RequestedDevice* device = nullptr;    // set instead of `scalar`
+    std::shared_ptr<const NodeCache> nodes = nullptr;  // if set, a partition counts as its part of a card
 
-    int64_t of(const QuotaUse& use) const { return device ? devices_of(use, *device) : scalar(use); }
+    int64_t of(const QuotaUse& use) const;  // kDeviceParts per device
+    int64_t of(const DeviceModel& kind, int64_t parts) const;
     std::string text(int64_t value) const;
 };
 using QuotaDimensions = std::vector<QuotaDimension>;
 
 // Lists the amounts that are set.
 QuotaDimensions dimensions_of(const model::QuotaResources& resources);
+// The same, for comparing with the usage in a cluster.
+QuotaDimensions dimensions_of(const State& state, const model::QuotaResources& resources);
 
 // Returns the name of the namespace's quota, or an empty string.
 std::string_view quota_name_of(const State& state, std::string_view ns);
@@ -47,7 +50,8 @@ struct QuotaDemand {
     const model::Node* node = nullptr;      // if set, assume this node's devices where they match
     const AllocRecord* replaces = nullptr;  // the allocation whose place one of them takes
 
-    int64_t of(const QuotaDimension& dimension) const;
+    // Returns what they add to `used`. A share of a GPU that `used` already counts adds nothing.
+    int64_t of(const QuotaDimension& dimension, const QuotaUse& used = {}) const;
 };
 
 // Returns the GPUs that one allocation of the group needs. A share counts as its fraction of the largest

@@ -25,13 +25,13 @@ Guarantees::Quota* Guarantees::quota_of(const AllocRecord& record) const {
     const auto& limit = quota_limit_in(state_, name, job_.region());
     if (!limit.has_guaranteed()) return nullptr;
     const auto [found, fresh] = quotas_.try_emplace(name);
-    if (fresh) found->second = {dimensions_of(limit.guaranteed()), use_of_quota(state_, name)};
+    if (fresh) found->second = {dimensions_of(state_, limit.guaranteed()), use_of_quota(state_, name)};
     return &found->second;
 }
 
 void Guarantees::count(const AllocRecord& record, int by) {
     if (record.brief.ns == job_.namespace_() || !takes_quota(record)) return;
-    if (auto* quota = quota_of(record)) quota->use.add(QuotaUse(record.alloc->allocated_resources()), by);
+    if (auto* quota = quota_of(record)) quota->use.add(QuotaUse(*record.alloc), by);
 }
 
 bool Guarantees::shares_quota(const Victim& victim) const {

@@ -3,6 +3,7 @@
 
 #include "model/status.h"
 #include "server-lite/scheduler/preempt.h"
+#include "server-lite/state/drains.h"
 
 namespace drover::server {
 namespace {
@@ -17,18 +18,31 @@ bool may_restart_time_limit(const model::Job& job, const AllocRecord& record) {
     return group && group->gang().empty() && record.alloc->desired_transition().migrate();
 }
 
+// Shares leave an evacuated GPU one at a time, so their quota needs another before it has given that one up.
+void allow_for_evacuation(const State& state, const model::Job& job, QuotaDimensions& limits) {
+    QuotaUse leaving;
+    for (const auto& record : state.job_allocs(job.namespace_(), job.id()))
+        if (!record->brief.client_terminal && has_evacuated_device(state, *record))
+            leaving.add(QuotaUse(*record->alloc));
+    for (auto& limit : limits)
+        for (const auto& [kind, gpus] : leaving.shared_gpus)
+            if (limit.device) limit.amount += limit.of(kind, std::ssize(gpus) * kDeviceParts);
+}
+
 }  // namespace
 
 QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_(&state), job_(&job) {
     const auto quota = quota_name_of(state, job.namespace_());
     const auto& limit = quota_limit_in(state, quota, job.region());
-    limits_ = dimensions_of(limit.region_limit());
-    guaranteed_ = dimensions_of(limit.guaranteed());
+    limits_ = dimensions_of(state, limit.region_limit());
+    guaranteed_ = dimensions_of(state, limit.guaranteed());
     if (limits_.empty() && guaranteed_.empty()) return;
     name_ = quota;
     reserved_.resize(limits_.size());
     reserved_guarantees_.resize(guaranteed_.size());
     now_ = before_ = use_of_quota(state, name_);
+    if (!now_.shared_gpus.empty() && job.type() == model::kJobTypeService)
+        allow_for_evacuation(state, job, limits_);
     auto stopping = stopping_use_of_quota(state, name_);
     for (const auto& one : limits_) stopping_now_.push_back(one.of(stopping));
     // The replacements of other jobs are not looked up. Counting both for a while errs on the safe side.
@@ -37,8 +51,7 @@ QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_
             if (!is_stopping(*record) || is_gone(state, record->alloc->node_id())) continue;
             const auto next = state.alloc(record->alloc->next_allocation());
             if (!next || !takes_quota(*next)) continue;
-            const QuotaUse old_use(record->alloc->allocated_resources()),
-                use(next->alloc->allocated_resources());
+            const QuotaUse old_use(*record->alloc), use(*next->alloc);
             for (size_t i = 0; i < limits_.size(); ++i)
                 stopping_now_[i] -= std::min(limits_[i].of(old_use), limits_[i].of(use));
         }
@@ -47,7 +60,7 @@ QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_
 
 void QuotaHeadroom::add(const model::Allocation& placed, int times) {
     if (name_.empty()) return;
-    const QuotaUse use(placed.allocated_resources());
+    const QuotaUse use(placed);
     now_.add(use, times);
     const auto previous = state_->alloc(placed.previous_allocation());
     for (size_t i = 0; i < limits_.size(); ++i)
@@ -68,12 +81,12 @@ bool QuotaHeadroom::takes_time_to_stop(const AllocRecord& record) const {
 int64_t QuotaHeadroom::shared_amount(const QuotaDimension& limit, const AllocRecord* previous,
                                      int64_t amount) const {
     if (!previous || !takes_time_to_stop(*previous) || !previous->alloc->next_allocation().empty()) return 0;
-    return std::min(amount, limit.of(QuotaUse(previous->alloc->allocated_resources())));
+    return std::min(amount, limit.of(QuotaUse(*previous->alloc)));
 }
 
 void QuotaHeadroom::count(const AllocRecord& record, int by) {
     if (!counts(record)) return;
-    const QuotaUse use(record.alloc->allocated_resources());
+    const QuotaUse use(*record.alloc);
     now_.add(use, by);
     if (!takes_time_to_stop(record)) return;
     for (size_t i = 0; i < limits_.size(); ++i) stopping_now_[i] -= by * limits_[i].of(use);
@@ -94,7 +107,7 @@ void QuotaHeadroom::vacate_stopping() {
 
 void QuotaHeadroom::vacate(const AllocRecord& record) {
     if (!counts(record)) return;
-    const QuotaUse use(record.alloc->allocated_resources());
+    const QuotaUse use(*record.alloc);
     now_.add(use, -1);
     before_.add(use, -1);
     vacated_.insert(&record);
@@ -112,7 +125,7 @@ void QuotaHeadroom::respect(const Reservations& reservations, RunWindow window) 
     for (const auto& record : allocs_of_quota(*state_, name_)) {
         // A replacement takes over its predecessor's quota, which must not also count for the reservations.
         if (vacated_.contains(record.get()) || may_restart_time_limit(*job_, *record)) continue;
-        const QuotaUse use(record->alloc->allocated_resources());
+        const QuotaUse use(*record->alloc);
         for (size_t at = 0; at < own.size(); ++at)
             if (ends_before(*record, *own[at].first)) ended[at].add(use);
     }
@@ -138,7 +151,7 @@ void QuotaHeadroom::respect(const Reservations& reservations, RunWindow window) 
 
 void QuotaHeadroom::add_reserved_shortages(const QuotaDemand& demand, std::vector<std::string>& out) const {
     const auto check = [&](const QuotaDimension& dimension, int64_t reserved, std::string_view kind) {
-        const int64_t wanted = demand.of(dimension), used = dimension.of(now_);
+        const int64_t wanted = demand.of(dimension, now_), used = dimension.of(now_);
         if (wanted == 0 || used + reserved + wanted <= dimension.amount || !claim(demand).empty()) return;
         out.push_back(fmt::format("{} of quota {}: {}{} requested, {} {} {}, {} used", dimension.name, name_,
                                   dimension.text(wanted), dimension.unit, dimension.text(dimension.amount),
@@ -154,9 +167,11 @@ std::vector<std::string> QuotaHeadroom::lacks(const QuotaDemand& demand) const {
     std::vector<std::string> out;
     for (size_t i = 0; i < limits_.size(); ++i) {
         const auto& limit = limits_[i];
-        const int64_t wanted = demand.of(limit), running = limit.of(now_), before = limit.of(before_);
+        const int64_t alone = demand.of(limit),
+                      wanted = now_.shared_gpus.empty() ? alone : demand.of(limit, now_);
+        const int64_t running = limit.of(now_), before = limit.of(before_);
         const int64_t stopping =
-            std::max<int64_t>(0, stopping_now_[i] - shared_amount(limit, demand.replaces, wanted));
+            std::max<int64_t>(0, stopping_now_[i] - shared_amount(limit, demand.replaces, alone));
         if (running + wanted <= std::max(limit.amount, before) &&
             running + stopping + wanted <= std::max(limit.amount, before + stopping_before_[i]))
             continue;
@@ -164,7 +179,7 @@ std::vector<std::string> QuotaHeadroom::lacks(const QuotaDemand& demand) const {
             "{} of quota {}: {}{} requested, {} allowed, {} used{}{}", limit.name, name_, limit.text(wanted),
             limit.unit, limit.text(limit.amount), limit.text(running + stopping),
             stopping > 0 ? fmt::format(" ({} still stopping)", limit.text(stopping)) : "",
-            wanted > limit.amount ? kExceedsWholeQuota : ""));
+            alone > limit.amount ? kExceedsWholeQuota : ""));
     }
     if (out.empty()) add_reserved_shortages(demand, out);
     return out;
@@ -178,8 +193,8 @@ QuotaDimensions QuotaHeadroom::claim(const QuotaDemand& demand) const {
     QuotaDimensions out;
     for (size_t i = 0; i < guaranteed_.size(); ++i) {
         const auto& guarantee = guaranteed_[i];
-        const int64_t wanted = demand.of(guarantee);
-        if (wanted == 0) continue;
+        const int64_t wanted = demand.of(guarantee, now_);
+        if (wanted == 0 && demand.of(guarantee) == 0) continue;
         if (guarantee.of(now_) + reserved_guarantees_[i].held + wanted > guarantee.amount) return {};
         out.push_back(guarantee);
     }

@@ -20,6 +20,7 @@ class QuotaHeadroom {
 
     const std::string& name() const { return name_; }  // the quota's name; empty if it does not apply
     bool has_guarantee() const { return !guaranteed_.empty(); }
+    const QuotaUse& use() const { return now_; }
     void add(const model::Allocation& placed, int times = 1);
     void release(const AllocRecord& record);
     void restore(const AllocRecord& record);  // undoes release()

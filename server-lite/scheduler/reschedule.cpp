@@ -5,6 +5,7 @@
 #include "model/clock_skew.h"
 #include "model/endings.h"
 #include "model/interruption.h"
+#include "model/node_faults.h"
 #include "model/status.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/restore.h"
@@ -21,6 +22,19 @@ int64_t failed_at(const model::Allocation& alloc) {
     const bool plausible = last >= alloc.create_time() - model::kClockToleranceNs &&
                            (alloc.modify_time() == 0 || !model::is_in_future(last, alloc.modify_time()));
     return last != 0 && plausible ? last : alloc.modify_time();
+}
+
+// A delay cannot help after a device's fault. It applies again to a program that keeps causing faults.
+bool skips_delay(const model::Allocation& alloc, int64_t failed) {
+    const auto is_recent = [&](const auto& event) { return failed - event.reschedule_time() < kHour; };
+    const auto is_fault = [](const auto& event) {
+        return event.details().contains(model::kDeviceFaultDetail);
+    };
+    return !model::ended_by_interruption(alloc) &&
+           std::ranges::count_if(alloc.reschedule_tracker().events(), is_recent) < kEventsKept &&
+           std::ranges::any_of(alloc.task_states(), [&](const auto& task) {
+               return std::ranges::any_of(task.second.events(), is_fault);
+           });
 }
 
 // Events written before their delays were kept count as first ones.
@@ -82,7 +96,7 @@ std::optional<int64_t> replace_time(const model::Allocation& alloc, const model:
             attempts += since - event.reschedule_time() < policy.interval();
         if (attempts >= policy.attempts() || delay >= policy.interval()) return std::nullopt;
     }
-    return since + delay;
+    return skips_delay(alloc, since) ? since : since + delay;
 }
 
 model::RescheduleTracker next_tracker(const model::Allocation& previous, const model::TaskGroup& group,

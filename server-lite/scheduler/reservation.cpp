@@ -28,7 +28,10 @@ void raise_usage(NodeUsage& usage, const NodeUsage& peak, const model::Node& nod
     raise(usage.used.memory_mb, peak.used.memory_mb, capacity.memory_mb);
     raise(usage.used.disk_mb, peak.used.disk_mb, capacity.disk_mb);
     raise(usage.allocs, peak.allocs, node.node_max_allocs());
-    for (const auto& [key, held] : peak.devices) raise(usage.devices[key].parts, held.parts, kDeviceParts);
+    for (const auto& [key, held] : peak.devices) {
+        raise(usage.devices[key].parts, held.parts, kDeviceParts);
+        unite(usage.devices[key].tenants, held.tenants);
+    }
     for (const auto& [numa, mb] : peak.bound_memory_mb) raise(usage.bound_memory_mb[numa], mb, mb);
     unite(usage.ports, peak.ports);
     unite(usage.cores, peak.cores);
@@ -83,7 +86,7 @@ bool is_distant(const model::Forecast& reservation) {
 
 QuotaUse reserved_use(const model::Forecast& reservation) {
     QuotaUse use;
-    for (const auto& placed : reservation.placements()) use.add(QuotaUse(placed.allocated_resources()));
+    for (const auto& placed : reservation.placements()) use.add(QuotaUse(placed));
     return use;
 }
 

@@ -5,16 +5,39 @@
 #include "server-lite/state/state.h"
 
 namespace drover::server {
+namespace {
 
-QuotaUse::QuotaUse(const model::AllocatedResources& of_one) : allocs(1), sum(model::comparable(of_one)) {
+// Returns the change in the count: a whole GPU for its first share, or less one for the end of its last.
+int64_t add_share(boost::container::flat_map<uint64_t, int64_t>& gpus, uint64_t key, int64_t parts) {
+    const int64_t after = gpus[key] += parts;
+    if (after == 0) gpus.erase(key);
+    return (after > 0 ? kDeviceParts : 0) - (after > parts ? kDeviceParts : 0);
+}
+
+}  // namespace
+
+bool is_gpu_share(const model::AllocatedDeviceResource& given) {
+    return device_parts(given.share()) < kDeviceParts && given.type() == "gpu";
+}
+
+uint64_t gpu_key(std::string_view node_id, std::string_view device_id) {
+    return std::hash<std::string>()(pair_key(node_id, device_id));
+}
+
+QuotaUse::QuotaUse(const model::AllocatedResources& of_one, std::string_view node_id)
+    : allocs(1), sum(model::comparable(of_one)) {
     ports = of_one.shared().ports_size();
     for (const auto& [name, task] : of_one.tasks()) {
         for (const auto& network : task.networks())
             ports += network.reserved_ports_size() + network.dynamic_ports_size();
         cores += task.cpu().reserved_cores_size();
-        for (const auto& device : task.devices())
-            devices[{device.vendor(), device.type(), device.name()}] +=
-                device.device_ids_size() * device_parts(device.share());
+        for (const auto& device : task.devices()) {
+            const DeviceModel kind{device.vendor(), device.type(), device.name()};
+            const int64_t parts = device_parts(device.share());
+            for (const auto& id : device.device_ids())
+                devices[kind] +=
+                    is_gpu_share(device) ? add_share(shared_gpus[kind], gpu_key(node_id, id), parts) : parts;
+        }
     }
 }
 
@@ -23,8 +46,18 @@ void QuotaUse::add(const QuotaUse& other, int by) {
     cores += by * other.cores;
     ports += by * other.ports;
     by > 0 ? sum.add(other.sum) : sum.subtract(other.sum);
+    for (const auto& [name, gpus] : other.shared_gpus) {
+        auto& own = shared_gpus[name];
+        int64_t& counted = devices[name];
+        for (const auto& [key, parts] : gpus) counted += add_share(own, key, by * parts) - by * kDeviceParts;
+        if (own.empty()) shared_gpus.erase(name);
+    }
     for (const auto& [name, count] : other.devices)
         if ((devices[name] += by * count) == 0) devices.erase(name);
+}
+
+bool QuotaUse::shares(uint64_t gpu) const {
+    return std::ranges::any_of(shared_gpus, [gpu](const auto& entry) { return entry.second.contains(gpu); });
 }
 
 bool takes_quota(const AllocRecord& record) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A namespace's isolation level and quota usage, and the objects that prevent its deletion. Pure.
 #pragma once
+#include <boost/container/flat_map.hpp>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -15,18 +16,28 @@ namespace drover::server {
 
 struct State;
 
-// Resource totals of a set of allocations.
+using DeviceModel = std::tuple<std::string, std::string, std::string>;  // vendor, type and name
+
+bool is_gpu_share(const model::AllocatedDeviceResource& given);
+// Identifies a GPU in the cluster. It is a hash, because every evaluation copies its quota's usage.
+uint64_t gpu_key(std::string_view node_id, std::string_view device_id);
+
+// Resource totals of a set of allocations. A GPU counts in full, and once, if they have any share of it.
 struct QuotaUse {
     int64_t allocs = 0;
     int64_t cores = 0;
     int64_t ports = 0;
     model::Comparable sum;
-    // By vendor, type and name. A whole device counts as kDeviceParts.
-    std::map<std::tuple<std::string, std::string, std::string>, int64_t> devices;
+    std::map<DeviceModel, int64_t> devices;  // a whole device counts as kDeviceParts
+    // The parts that shares take of the GPUs that `devices` counts, by gpu_key().
+    std::map<DeviceModel, boost::container::flat_map<uint64_t, int64_t>> shared_gpus;
 
     QuotaUse() = default;
-    explicit QuotaUse(const model::AllocatedResources& of_one);
+    QuotaUse(const model::AllocatedResources& of_one, std::string_view node_id);
+    explicit QuotaUse(const model::Allocation& alloc)
+        : QuotaUse(alloc.allocated_resources(), alloc.node_id()) {}
     void add(const QuotaUse& other, int by = 1);  // pass by = -1 to subtract
+    bool shares(uint64_t gpu) const;
 };
 
 // Returns true for an allocation that is meant to run. Only these count towards a guarantee.

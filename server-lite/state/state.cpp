@@ -16,6 +16,14 @@ void each_core(const model::AllocatedResources& resources, Fn&& fn) {
         for (auto core : task.cpu().reserved_cores()) fn(core);
 }
 
+void count_tenant(HeldDevice& device, const model::Allocation& alloc, int by) {
+    const GpuTenant tenant{alloc.namespace_(), !alloc.isolation().empty()};
+    if (by > 0)
+        device.tenants.insert(tenant);
+    else
+        device.tenants.extract(tenant);
+}
+
 void count_hardware(NodeUsage& usage, const model::Allocation& alloc, int by) {
     for (const auto& [name, task] : alloc.allocated_resources().tasks()) {
         if (auto& since = usage.devices_since; !task.devices().empty() && alloc.create_time() > 0) {
@@ -35,12 +43,19 @@ void count_hardware(NodeUsage& usage, const model::Allocation& alloc, int by) {
                                                                given.name(), given.device_ids(i)))
                                       .first;
                 if (i < given.cards_size()) held->second.card = given.cards(i);
+                if (is_gpu_share(given)) count_tenant(held->second, alloc, by);
                 if ((held->second.parts += by * device_parts(given.share())) <= 0) usage.devices.erase(held);
             }
     }
 }
 
 }  // namespace
+
+bool HeldDevice::admits(const GpuTenant& tenant) const {
+    return std::ranges::all_of(tenants, [&](const GpuTenant& other) {
+        return other.ns == tenant.ns || (!other.isolated && !tenant.isolated);
+    });
+}
 
 std::string pair_key(std::string_view a, std::string_view b) {
     std::string key;

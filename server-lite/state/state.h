@@ -35,9 +35,20 @@ inline int64_t device_parts(double share) {
     return share > 0 && share < 1 ? std::max<int64_t>(1, static_cast<int64_t>(share * kDeviceParts))
                                   : kDeviceParts;
 }
+// The namespace of a task that has a share of a GPU.
+struct GpuTenant {
+    std::string ns;
+    bool isolated = false;
+    friend auto operator<=>(const GpuTenant&, const GpuTenant&) = default;
+};
+
 struct HeldDevice {
     int64_t parts = 0;  // of all who have it
     std::string card;   // its PCI address, when it has one
+    std::multiset<GpuTenant> tenants = {};
+
+    // Tasks on one GPU can exhaust its memory or crash it, so an isolated namespace shares with no other.
+    bool admits(const GpuTenant& tenant) const;
 };
 
 // What the allocations of one node hold, kept up to date with every change of one.

@@ -89,8 +89,7 @@ class TablesTest : public ::testing::Test {
     static void check_quota_use(const State& state) {
         std::map<std::string, QuotaUse> found;
         state.allocs.each([&](std::string_view, const AllocPtr& record) {
-            if (takes_quota(*record))
-                found[record->alloc->namespace_()].add(QuotaUse(record->alloc->allocated_resources()));
+            if (takes_quota(*record)) found[record->alloc->namespace_()].add(QuotaUse(*record->alloc));
         });
         for (const auto* ns : {"ns0", "ns1"}) {
             const auto& kept = state.quota_use_of(ns);

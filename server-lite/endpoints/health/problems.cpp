@@ -5,13 +5,16 @@
 #include "base/strings.h"
 #include "model/clock_skew.h"
 #include "model/isolation.h"
+#include "model/node_faults.h"
 #include "model/status.h"
 #include "model/volumes.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/endpoints/health/plugin_problems.h"
+#include "server-lite/endpoints/health/utilization.h"
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/scheduler/avoided_nodes.h"
+#include "server-lite/scheduler/drain_plan.h"
 #include "server-lite/scheduler/job_blockers.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/job_diagnosis.h"
@@ -182,20 +185,55 @@ void add_device_problems(const model::Node& node, const ProblemSubject& subject)
             subject.add("device-unhealthy", kSeverityCritical,
                         fmt::format("The port of RDMA adapter {} has gone down. Run on the node: ibstat",
                                     key.substr(kAdapter.size())));
+    std::string released;
     for (const auto& group : node.node_resources().devices())
         for (const auto& device : group.instances())
-            if (!device.healthy())
+            if (device.health_description().ends_with(model::kInMaintenance))
+                released = device.health_description();
+            else if (!device.healthy())
                 subject.add("device-unhealthy", kSeverityCritical,
                             fmt::format("{} ({} {})",
                                         device.health_description().empty() ? "Unhealthy"
                                                                             : device.health_description(),
                                         group.name(), device.id()));
+    if (!released.empty()) subject.add("gpus-released", kSeverityWarning, "The GPUs are " + released);
+}
+
+void add_evacuation_problems(const State& state, const model::Node& node, int64_t now, ProblemVector& out) {
+    const auto records = allocs_to_evacuate(state, node);
+    if (records.empty()) return;
+    const auto unmovable = try_to_move(state, records, now);
+    for (const auto& record : records)
+        if (unmovable.contains(record))
+            ProblemSubject(out, *record->job)
+                .add("drain-waiting", kSeverityWarning,
+                     fmt::format(
+                         "Allocation {:.8} should leave its device on node {:?}, but fits nowhere else: {}",
+                         record->brief.id, node.name(), unmovable.at(record)));
+}
+
+void add_gpu_overuse(const State& state, const model::Node& node, const Heartbeats::Received& received,
+                     const ProblemSubject& subject) {
+    constexpr int64_t kDriverOverheadMb = 1024;
+    const auto is_shared = [](const auto& held) { return !held.second.tenants.empty(); };
+    if (std::ranges::none_of(state.usage_of(node.id()).devices, is_shared)) return;
+    for (const auto& gpu : gpu_utilization(state, node, received)) {
+        int64_t requested = 0;
+        for (const auto& holder : gpu.holders()) requested += holder.memory_mb();
+        if (requested > 0 && gpu.memory_mb() > requested + kDriverOverheadMb)
+            subject.add("gpu-overused", kSeverityWarning,
+                        fmt::format("{} MiB of {} are in use, but its tasks requested {} MiB. To list them, "
+                                    "run: drover node status {:.8}",
+                                    gpu.memory_mb(), gpu.id(), requested, node.id()));
+    }
 }
 
 }  // namespace
 
 ProblemVector find_job_problems(const State& state, int64_t now) {
     ProblemVector out = find_allocation_problems(state, now);
+    state.nodes.each(
+        [&](std::string_view, const NodePtr& node) { add_evacuation_problems(state, *node, now, out); });
     size_t forecasts = forecasts_per_report(state);
     state.jobs.each([&](std::string_view, const JobPtr& job) {
         // A parent stands for its finished runs.
@@ -241,6 +279,10 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
         }
         add_restore_problems(state, *node, subject);
         add_device_problems(*node, subject);
+        if (const auto check = node->attributes().find(model::kNodeCheckFailure);
+            check != node->attributes().end())
+            subject.add("node-check-failing", kSeverityCritical,
+                        "The node takes no new work: " + check->second);
         add_volume_problems(state, *node, may_read, subject);
         add_driver_problems(*node, out);
         if (any_isolated) add_runtime_problem(state, *node, subject);
@@ -248,6 +290,7 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
         if (found == reports.end()) return;
         add_clock_problem(subject, found->second->report.time(), found->second->time);
         add_disk_problem(subject, found->second->report.full_disk());
+        add_gpu_overuse(state, *node, *found->second, subject);
         add_plugin_problems(state, *node, found->second->report, may_read, out);
         if (node->attributes().contains(model::kDiskPressure))
             subject.add("disk-pressure", kSeverityWarning,

@@ -108,16 +108,16 @@ void fill_usage(const State& state, const std::string& region, const model::Quot
         amounts.set_disk_mb(use.sum.disk_mb);
         amounts.set_ports(use.ports);
         amounts.set_stored_mb(stored_bytes_of_quota(state, quota.name()) >> 20);
-        for (const auto& device : limit.region_limit().devices()) {
-            auto& shown = *amounts.add_devices();
-            shown.set_name(device.name());
-            shown.set_count(
-                static_cast<uint64_t>((devices_of(use, device) + kDeviceParts - 1) / kDeviceParts));
-        }
         for (const auto* resources : {&limit.region_limit(), &limit.guaranteed()})
-            for (const auto& device : resources->devices())
-                (*out.mutable_devices())[device.name()] =
-                    static_cast<double>(devices_of(use, device)) / kDeviceParts;
+            for (const auto& one : dimensions_of(state, *resources)) {
+                if (!one.device) continue;
+                (*out.mutable_devices())[one.device->name()] =
+                    static_cast<double>(one.of(use)) / kDeviceParts;
+                if (resources != &limit.region_limit()) continue;
+                auto& shown = *amounts.add_devices();
+                shown.set_name(one.device->name());
+                shown.set_count(static_cast<uint64_t>((one.of(use) + kDeviceParts - 1) / kDeviceParts));
+            }
     }
 }
 
