@@ -21,6 +21,7 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     memory_protector.cpp
     node_metadata.cpp
     node_service.cpp
+    node_service_devices.cpp
     restore_reporter.cpp
     task_config_check.cpp
 )

@@ -96,7 +96,9 @@ Status ClientAgent::Impl::start() {
                       .logd_binary = options_.libexec_dir + "/drover-logd",
                       .device_claims = device_claims_.get(),
                       .prober = &prober_,
-                      .volume_monitor = volume_monitor_.get()});
+                      .volume_monitor = volume_monitor_.get(),
+                      .gpus = gpus_.get(),
+                      .node_check = node_check_.get()});
     registry_ = std::make_unique<AllocRegistry>(*runner_deps_, collect_rules(client_),
                                                 [this](std::unique_ptr<model::Allocation> update) {
                                                     metrics_->reported(*update);
@@ -121,7 +123,11 @@ Status ClientAgent::Impl::start() {
     device_claims_->begin_releases([this] { return runner_deps_->tasks.reaper->abandoned(); });
     disks_->start([this] { return volumes_->created(); });
     oom_watcher_ = std::make_unique<OomWatcher>(io_, *registry_);
-    host_->when_settled(kSettleNs, [this] { link_->start(); });
+    host_->when_settled(kSettleNs, [this] {
+        node_check_->start();
+        link_->start();
+    });
+    check_gpu_memory_later();
     look_around_later();
     return {};
 }
@@ -160,9 +166,19 @@ Status ClientAgent::Impl::start_host() {
         options_.node, &options_.node->node_resources().processors().topology());
     DROVER_TRY(host_, PluginHost::start(std::move(host), io_));
     const auto sources = [this] { return host_->devices(); };
-    const auto changed = [this] { change_node([this](model::Node& node) { devices_->apply(node); }); };
+    const auto changed = [this] { change_node([this](model::Node& node) { apply_devices(node); }); };
     device_claims_ = std::make_shared<DeviceClaims>(io_, *store_, sources, boot_id_, changed);
     devices_ = std::make_unique<DeviceManager>(sources, *device_claims_);
+    gpus_ = std::make_unique<GpuMonitor>(*devices_);
+    node_check_ = std::make_unique<NodeCheck>(
+        client_,
+        [this] {
+            auto current = *node();
+            devices_->apply(current);
+            gpus_->apply(current);
+            return gpus_->free_gpus(current);
+        },
+        changed);
     return {};
 }
 
@@ -230,8 +246,8 @@ void ClientAgent::Impl::make_link() {
         if (status.detected) runner_deps_->tasks.reaper->watch(status.name);
         change_node([&](model::Node& node) { advertise_driver(client_, status, node); });
     });
-    device_changes_ = host_->on_device_change(
-        [this] { change_node([this](model::Node& node) { devices_->apply(node); }); });
+    device_changes_ =
+        host_->on_device_change([this] { change_node([this](model::Node& node) { apply_devices(node); }); });
     integrations_->watch([this] { change_node([this](model::Node& node) { integrations_->apply(node); }); });
 }
 
@@ -252,6 +268,8 @@ void ClientAgent::Impl::make_service() {
         return {{"client", client_stats(identity_.node_id, *link_, registry_->all().size())}};
     };
     sources.devices = devices_.get();
+    sources.gpus = gpus_.get();
+    sources.node_check = node_check_.get();
     sources.volumes = volume_monitor_.get();
     sources.metrics = metrics_.get();
     sources.plugins = host_.get();
@@ -281,7 +299,7 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
         metadata_->set_static(node);
         metadata_->apply(node);
         for (const auto& status : host_->drivers()) advertise_driver(client_, status, node);
-        devices_->apply(node);
+        apply_devices(node);
         integrations_->apply(node);
         csi_->plugins.apply(node);
         disks_->apply(node);
@@ -291,6 +309,27 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
 }
 
 // ---- while it runs
+
+void ClientAgent::Impl::apply_devices(model::Node& node) const {
+    devices_->apply(node);
+    gpus_->apply(node);
+    node_check_->apply(node);
+}
+
+void ClientAgent::Impl::check_gpu_memory_later() {
+    gpu_timer_.expires_after(std::chrono::seconds(2));
+    gpu_timer_.async_wait([this](const boost::system::error_code& cancelled) {
+        if (cancelled) return;
+        // The check may fill free GPUs.
+        if (!node_check_->is_running() && gpus_->find_occupied())
+            change_node([this](model::Node& node) { apply_devices(node); });
+        if (gpus_->holders().empty()) return check_gpu_memory_later();
+        run_on(*pool_, [this] {
+            for (const auto& event : gpus_->find_overuse()) registry_->driver_event(event);
+            check_gpu_memory_later();
+        });
+    });
+}
 
 void ClientAgent::Impl::look_around_later() {
     gc_timer_.expires_after(std::chrono::nanoseconds(client_.gc_interval()));

@@ -21,6 +21,8 @@
 #include "agent/common/strand.h"
 #include "agent/devices/device_claims.h"
 #include "agent/devices/device_manager.h"
+#include "agent/devices/gpu_monitor.h"
+#include "agent/devices/node_check.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
 #include "agent/integrations/integrations.h"
@@ -86,6 +88,8 @@ class ClientAgent::Impl {
     void make_service();
     void change_node(const std::function<void(model::Node&)>& change);
     void look_around_later();
+    void apply_devices(model::Node& node) const;
+    void check_gpu_memory_later();
     std::shared_ptr<const model::Node> node() const {
         std::lock_guard lock(node_mutex_);
         return node_;
@@ -114,6 +118,9 @@ class ClientAgent::Impl {
     std::unique_ptr<PluginHost> host_;
     std::shared_ptr<DeviceClaims> device_claims_;
     std::unique_ptr<DeviceManager> devices_;
+    std::unique_ptr<GpuMonitor> gpus_;
+    std::unique_ptr<NodeCheck> node_check_;
+    boost::asio::steady_timer gpu_timer_{io_};
     std::unique_ptr<OpenCall> driver_changes_;
     std::unique_ptr<OpenCall> device_changes_;
     std::unique_ptr<OpenCall> task_events_;

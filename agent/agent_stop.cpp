@@ -14,6 +14,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     std::lock_guard lock(stop_mutex_);
     if (std::exchange(stopped_, true)) return;
     if (disks_) disks_->stop();
+    if (node_check_) node_check_->stop();
     if (registry_ && kind == StopKind::Dev && !registry_->destroy_all(kDevStopNs)) {
         log::warn(kComponent, "some allocations were not removed in time");
     }

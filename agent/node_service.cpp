@@ -257,10 +257,6 @@ Status NodeService::update_metadata(const model::NodeMetaRequest& request) {
     return sources_.metadata->update(request);
 }
 
-Status NodeService::clear_device_fault(const std::string& device_id) {
-    return sources_.devices->clear_fault(device_id);
-}
-
 Status NodeService::accept_volume(const std::string& volume) {
     return sources_.volumes->accept(volume);
 }

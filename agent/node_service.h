@@ -17,7 +17,9 @@ namespace drover::agent {
 class AllocNetworks;
 class CheckResults;
 class DeviceManager;
+class GpuMonitor;
 class VolumeMonitor;
+class NodeCheck;
 class NodeCredentials;
 class NodeMetadata;
 class NodeMetrics;
@@ -36,6 +38,8 @@ class NodeService : public ports::NodePort {
         double core_mhz = 0;
         std::function<std::map<std::string, std::map<std::string, std::string>>()> stats;
         const DeviceManager* devices = nullptr;
+        const GpuMonitor* gpus = nullptr;
+        const NodeCheck* node_check = nullptr;
         VolumeMonitor* volumes = nullptr;
         const CheckResults* checks = nullptr;
         NodeMetrics* metrics = nullptr;
@@ -49,7 +53,9 @@ class NodeService : public ports::NodePort {
     std::string node_id() const override;
     model::NodeMetaResponse metadata() const override;
     Status update_metadata(const model::NodeMetaRequest& request) override;
-    Status clear_device_fault(const std::string& device_id) override;
+    Result<bool> clear_device_fault(const std::string& device_id) override;
+    Status release_gpus(bool resume) override;
+    Status return_gpus() override;
     Status accept_volume(const std::string& volume) override;
     Result<std::string> identity_claims_json() override;
     Status renew_identity() override;
@@ -97,6 +103,7 @@ class NodeService : public ports::NodePort {
     Sources sources_;
     HostStatsProbe probe_;
     FileWatches watches_;
+    std::mutex maintenance_mutex_;
 };
 
 }  // namespace drover::agent

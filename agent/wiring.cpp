@@ -85,6 +85,7 @@ std::vector<AllocHook> alloc_hooks(const AgentComponents& agent) {
     return {
         // Runs first, because the allocations that this one replaces may still hold volumes and ports.
         {"handover", inject(make_handover_hook, handover)},
+        {"node_check", inject(make_node_check_hook, agent.gpus, agent.node_check)},
         {"csi", inject(make_csi_hook, std::ref(agent.csi))},
         {"network", inject(make_network_hook, network)},
         {"transparent_proxy", inject(make_transparent_hook, std::ref(agent.networks), agent.node)},

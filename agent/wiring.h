@@ -9,6 +9,8 @@
 namespace drover::agent {
 
 class DeviceClaims;
+class GpuMonitor;
+class NodeCheck;
 class Prober;
 class VolumeMonitor;
 
@@ -39,6 +41,8 @@ struct AgentComponents {
     DeviceClaims* device_claims = nullptr;    // without it, devices are neither prepared nor released
     Prober* prober = nullptr;                 // without it, users are looked up in this process
     VolumeMonitor* volume_monitor = nullptr;  // without it, host volumes are neither checked nor prepared
+    GpuMonitor* gpus = nullptr;               // without these two, no check runs between allocations
+    NodeCheck* node_check = nullptr;
 };
 
 // Builds the dependencies of the allocation runners. The result must be destroyed before `agent.io`.

@@ -186,6 +186,7 @@ drover_room(NAME cli_agent ROOM cli PCH FULL
     doctor/bridge_checks.cpp
     doctor/client_checks.cpp
     doctor/doctor.cpp
+    doctor/gpu_checks.cpp
     doctor/network_checks.cpp
     doctor/plugin_checks.cpp
     doctor/plugin_probe.cpp

@@ -46,6 +46,7 @@ drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS
     hooks/handover_hook.cpp
     hooks/handover_watch.cpp
     hooks/network_hook.cpp
+    hooks/node_check_hook.cpp
     hooks/services_hook.cpp
     hooks/transparent_hook.cpp
     instances.cpp

@@ -4,6 +4,8 @@ drover_room(NAME agent_devices ROOM agent PCH FULL DEPS base proto SUBS agent_st
     device_claims.cpp
     device_lookup.cpp
     device_manager.cpp
+    gpu_monitor.cpp
+    node_check.cpp
 )
 target_include_directories(drover_agent_devices PUBLIC ${CMAKE_SOURCE_DIR}/plugin-sdk/include)
 drover_test(NAME agent_devices PCH FULL DEPS agent_devices

@@ -23,7 +23,7 @@ bool provides(const sdk::DeviceGroup& group, const model::AllocatedDeviceResourc
 std::shared_ptr<DeviceSource> find_device_source(const DeviceSources& sources,
                                                  const model::AllocatedDeviceResource& given) {
     for (auto& source : sources())
-        for (const auto& group : source->groups())
+        for (const auto& group : source->reported())
             if (provides(group, given)) return source;
     return nullptr;
 }

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/pci_address.h"
 #include "base/strings.h"
+#include "model/node_faults.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::agent {
@@ -47,12 +48,28 @@ void locate(const sdk::Device& device, const model::NodeTopology& topology, mode
     }
 }
 
-// Whichever driver runs a task, its processes inherit these two variables.
-bool is_process_of(const std::string& pid, const std::string& alloc_id, const std::string& task) {
+// The SDK and the agent name a task's cgroup after it. In another cgroup, such as Docker's, the process or
+// one of its ancestors still has the task's variables.
+bool is_process_of(std::string pid, const std::string& alloc_id, const std::string& task) {
+    constexpr int kAncestorsMax = 16;
     if (!parse_uint(pid)) return false;
-    const auto variables = split(read_file(fmt::format("/proc/{}/environ", pid), 4 << 20).value_or(""), '\0');
-    return std::ranges::count(variables, "NOMAD_ALLOC_ID=" + alloc_id) > 0 &&
-           std::ranges::count(variables, "NOMAD_TASK_NAME=" + task) > 0;
+    const auto read = [&pid](const char* file) {
+        return read_file(fmt::format("/proc/{}/{}", pid, file), 4 << 20).value_or("");
+    };
+    const auto cgroups = read("cgroup");
+    for (const auto& name :
+         {fmt::format("/{:.8}%2F{}%2F", alloc_id, task), fmt::format("/{}.{}.scope", alloc_id, task)})
+        if (cgroups.find(name) != std::string::npos) return true;
+    for (int depth = 0; depth < kAncestorsMax && read("cgroup") == cgroups; ++depth) {
+        const auto variables = split(read("environ"), '\0');
+        if (std::ranges::count(variables, "NOMAD_ALLOC_ID=" + alloc_id) > 0)
+            return std::ranges::count(variables, "NOMAD_TASK_NAME=" + task) > 0;
+        const auto stat = read("stat");  // "PID (NAME) STATE PARENT ..."
+        const auto fields = split(trim(stat.substr(stat.rfind(')') + 1)), ' ');
+        if (fields.size() < 2) break;
+        pid = fields[1];
+    }
+    return false;
 }
 
 void keep_own_use(model::DeviceStats& stats, const model::AllocatedDeviceResource& given,
@@ -139,6 +156,26 @@ Result<T> call_plugin(const Start& start) {
     return future.get();
 }
 
+// Marks the error as a device's fault if the plugin's report confirms that, which can take a moment.
+Error classify_refusal(const DeviceSource& source, const model::AllocatedDeviceResource& wanted,
+                       Error error) {
+    // The task is replaced at once, so the servers must learn of the fault first.
+    constexpr auto kReportTime = std::chrono::milliseconds(500);
+    if (error.code() != Code::FailedPrecondition && error.code() != Code::NotFound) return error;
+    const auto is_faulty = [&](const sdk::Device& one) {
+        return !one.healthy && std::ranges::count(wanted.device_ids(), one.id) > 0;
+    };
+    const auto has_faulty = [&](const sdk::DeviceGroup& group) {
+        return std::ranges::any_of(group.devices, is_faulty);
+    };
+    for (const int64_t until = mono_now() + kSecond; std::ranges::none_of(source.groups(), has_faulty);) {
+        if (mono_now() >= until) return error;
+        std::this_thread::sleep_for(kPoll);
+    }
+    std::this_thread::sleep_for(kReportTime);
+    return std::move(error).with_detail(UnhealthyDevice{});
+}
+
 // Publishes the GPUs' NVLink domain as a node attribute, for gang placement, if there is exactly one.
 void set_nvlink_domain(model::Node& node) {
     const std::string key = "gpu.nvlink_domain";
@@ -175,6 +212,12 @@ void DeviceManager::apply(model::Node& node) const {
     devices.Clear();
     for (const auto& [key, group] : all)
         *devices.Add() = to_model(group, node.node_resources().processors().topology());
+    std::vector<std::string> evacuated;
+    for (const auto& [key, group] : all)
+        for (const auto& device : group.devices)
+            if (!device.healthy && device.evacuate) evacuated.push_back(device.id);
+    node.mutable_attributes()->erase(model::kEvacuatedDevices);
+    if (!evacuated.empty()) (*node.mutable_attributes())[model::kEvacuatedDevices] = join(evacuated, ",");
     set_nvlink_domain(node);
     if (claims_) claims_->apply(node);
 }
@@ -209,11 +252,15 @@ Result<sdk::DeviceReservation> DeviceManager::reserve(const model::AllocatedDevi
     for (;;) {
         Error last(Code::NotFound, "no device plugin on this node provides them", Retry::Yes);
         if (auto source = find_device_source(sources_, wanted)) {
+            if (source->maintenance() != Maintenance::None)
+                return classify_refusal(*source, wanted,
+                                        Error(Code::FailedPrecondition, "it is released for maintenance"));
             auto reserved = call_plugin<sdk::DeviceReservation>([&](auto done) {
                 source->reserve({wanted.device_ids().begin(), wanted.device_ids().end()},
                                 {wanted.share(), wanted.memory_mb()}, std::move(done));
             });
-            if (reserved || !plugin_lost(reserved.error())) return reserved;
+            if (reserved) return reserved;
+            if (!plugin_lost(reserved.error())) return classify_refusal(*source, wanted, reserved.error());
             last = Error(reserved.error().code(), reserved.error().message(), Retry::Yes);
         }
         if (mono_now() >= until) return last;

@@ -24,6 +24,9 @@ namespace drover::agent {
 
 class DeviceClaims;
 
+// The detail of an error of reserve() that an unhealthy device has caused.
+struct UnhealthyDevice {};
+
 class DeviceManager {
  public:
     using Sources = DeviceSources;

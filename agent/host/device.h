@@ -14,13 +14,20 @@
 
 namespace drover::agent {
 
+// In both stages, the devices are unhealthy. The stage survives restarts and reboots.
+enum class Maintenance : uint8_t {
+    None,
+    Draining,
+    Released,  // the plugin is shut down right after each launch, before it opens a device
+};
+
 class DeviceSource {
  public:
     virtual ~DeviceSource() = default;
 
     virtual const std::string& name() const = 0;
-    // All devices, as the last fingerprint said; each unhealthy, with the reason, while the plugin is away for more
-    // than a moment. None before the first fingerprint, and when the plugin says that there are none.
+    // All devices, as the last fingerprint said; each unhealthy, with the reason, while the plugin is away
+    // for more than a moment. Before the first fingerprint, those that it had earlier, as unhealthy.
     virtual std::vector<sdk::DeviceGroup> groups() const = 0;
     // As the plugin said it last, whatever has become of the plugin since.
     virtual std::vector<sdk::DeviceGroup> reported() const { return groups(); }
@@ -32,6 +39,11 @@ class DeviceSource {
                          Done<sdk::DeviceReservation> done) = 0;
     // Asks the plugin to forget a recorded fault. Unimplemented if it records none.
     virtual void clear_fault(const std::string& device_id, Done<void> done) = 0;
+
+    virtual Maintenance maintenance() const { return Maintenance::None; }
+    // Blocks until the stage is on disk.
+    virtual Status set_maintenance(Maintenance) { return Error(Code::Unimplemented, "not a plugin"); }
+    bool has_gpus() const { return std::ranges::count(groups(), "gpu", &sdk::DeviceGroup::type) > 0; }
 
     virtual bool is_running() const = 0;
     // Returns false once the plugin's current process has answered prepare() with Unimplemented.

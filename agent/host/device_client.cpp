@@ -7,12 +7,31 @@
 #include <boost/asio/io_context.hpp>
 
 #include "agent/common/strand.h"
+#include "base/files.h"
+#include "model/node_faults.h"
 
 namespace drover::agent {
 
 DeviceClient::DeviceClient(std::string name, std::string inventory_file, boost::asio::io_context& io,
                            std::function<void()> changed)
-    : name_(std::move(name)), io_(io), changed_(std::move(changed)), inventory_(std::move(inventory_file)) {}
+    : name_(std::move(name)),
+      io_(io),
+      changed_(std::move(changed)),
+      maintenance_file_(inventory_file + ".maintenance"),
+      inventory_(std::move(inventory_file)),
+      groups_(inventory_.unconfirmed()) {
+    if (const auto stage = read_file(maintenance_file_); stage && !stage->empty())
+        maintenance_ = *stage == "released" ? Maintenance::Released : Maintenance::Draining;
+}
+
+Status DeviceClient::set_maintenance(Maintenance stage) {
+    constexpr const char* kNames[] = {"", "draining", "released"};
+    DROVER_CHECK(write_file_durable(maintenance_file_, kNames[static_cast<int>(stage)]));
+    if (maintenance_ == Maintenance::Released) set_unhealthy("its plugin is starting");
+    maintenance_ = stage;
+    changed_();
+    return {};
+}
 
 void DeviceClient::attach(std::shared_ptr<PluginRpc> rpc) {
     const std::scoped_lock lock(inventory_mutex_, mutex_);
@@ -79,7 +98,17 @@ void DeviceClient::set_unhealthy(const std::string& reason) {
 
 std::vector<sdk::DeviceGroup> DeviceClient::groups() const {
     std::lock_guard lock(mutex_);
-    return groups_;
+    auto groups = groups_;
+    if (maintenance_ == Maintenance::None) return groups;
+    for (auto& group : groups)
+        for (auto& device : group.devices) {
+            device.healthy = false;
+            device.draining = device.evacuate = true;
+            device.health_description =
+                fmt::format("{} {}", maintenance_ == Maintenance::Released ? "released" : "being released",
+                            model::kInMaintenance);
+        }
+    return groups;
 }
 
 std::vector<sdk::DeviceGroup> DeviceClient::reported() const {
@@ -109,6 +138,11 @@ void DeviceClient::reserve(std::vector<std::string> device_ids, sdk::DeviceShare
 }
 
 void DeviceClient::clear_fault(const std::string& device_id, Done<void> done) {
+    if (maintenance_ != Maintenance::None)
+        return run_on(io_, [done = std::move(done)] {
+            done(Error(Code::FailedPrecondition,
+                       "the device is released; first run `drover node gpus return`"));
+        });
     if (forget_missing(device_id)) {
         changed_();
         return run_on(io_, [done = std::move(done)] { done({}); });

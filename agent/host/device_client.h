@@ -44,6 +44,8 @@ class DeviceClient : public DeviceSource {
     void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
                  Done<sdk::DeviceReservation> done) override;
     void clear_fault(const std::string& device_id, Done<void> done) override;
+    Maintenance maintenance() const override { return maintenance_; }
+    Status set_maintenance(Maintenance stage) override;
     bool is_running() const override;
     bool may_prepare() const override;
     void prepare(const sdk::DeviceClaim& claim, Done<void> done) override;
@@ -61,6 +63,8 @@ class DeviceClient : public DeviceSource {
     boost::asio::io_context& io_;
     const std::function<void()> changed_;
 
+    const std::string maintenance_file_;
+    std::atomic<Maintenance> maintenance_ = Maintenance::None;
     std::mutex inventory_mutex_;  // taken before mutex_
     DeviceInventory inventory_;
 

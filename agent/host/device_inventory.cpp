@@ -44,6 +44,32 @@ void erase_device(DeviceInventory::Groups& groups, const std::string& name, cons
     std::erase_if(groups, [](const sdk::DeviceGroup& group) { return group.devices.empty(); });
 }
 
+// A plugin lists a device that does not respond under the model "unknown". Each such placeholder stands for
+// one of the missing cards, and has the better reason.
+class Placeholders {
+ public:
+    explicit Placeholders(const DeviceInventory::Groups& found) {
+        for (const auto& group : found)
+            for (const auto& device : group.devices)
+                if (group.name == kModel && !device.healthy && device.pci_bus_id.empty())
+                    all_.push_back(device);
+    }
+
+    void merge_into(sdk::Device& missing, DeviceInventory::Groups& groups) {
+        if (all_.empty()) return;
+        const size_t card = cards_.try_emplace(missing.pci_bus_id, cards_.size()).first->second;
+        const auto& placeholder = all_[std::min(card, all_.size() - 1)];
+        missing.health_description = placeholder.health_description;
+        missing.draining |= placeholder.draining;
+        erase_device(groups, kModel, placeholder.id);
+    }
+
+ private:
+    static constexpr const char* kModel = "unknown";
+    std::vector<sdk::Device> all_;
+    std::map<std::string, size_t> cards_;
+};
+
 }  // namespace
 
 DeviceInventory::DeviceInventory(std::string file) : file_(std::move(file)) {
@@ -73,11 +99,12 @@ DeviceInventory::Groups DeviceInventory::complete(const Groups& found, const std
                 continue;
             seen.insert(device.id);
             device.healthy = true;  // in the inventory, this means present
-            device.draining = false;
+            device.draining = device.evacuate = false;
             device.health_description.clear();
             add_to_group(expected, group, std::move(device));
         }
     size_t missing = 0;
+    Placeholders placeholders(found);
     for (const auto& group : expected_)
         for (auto device : group.devices) {
             if (lists_device(found, group, device, group.type == "gpu") || ++missing > kMissingDevicesMax)
@@ -87,6 +114,7 @@ DeviceInventory::Groups DeviceInventory::complete(const Groups& found, const std
             add_to_group(expected, group, device);
             device.draining = !seen_.contains(device.id);
             if (!device.draining) seen.insert(device.id);
+            placeholders.merge_into(device, all);
             add_to_group(all, group, std::move(device));
         }
     seen_ = std::move(seen);
@@ -94,6 +122,17 @@ DeviceInventory::Groups DeviceInventory::complete(const Groups& found, const std
     expected_ = std::move(expected);
     if (unsaved_) save();
     return all;
+}
+
+DeviceInventory::Groups DeviceInventory::unconfirmed() const {
+    auto groups = expected_;
+    for (auto& group : groups)
+        for (auto& device : group.devices) {
+            device.healthy = false;
+            device.draining = true;
+            device.health_description = "its plugin has not reported it yet; see `drover plugin status`";
+        }
+    return groups;
 }
 
 bool DeviceInventory::forget(const std::string& id, Groups& groups) {

@@ -18,6 +18,8 @@ class DeviceInventory {
     // Returns `found`, and as unhealthy the expected devices that it lacks. `config` identifies the plugin's
     // configuration. A new one may ignore devices on purpose, so the inventory then starts afresh.
     Groups complete(const Groups& found, const std::string& config);
+    // Returns the expected devices as draining, for the time before the first report.
+    Groups unconfirmed() const;
     // A plugin's first report may be partial, so a device fails its tasks only if it vanishes after this
     // call. Other missing devices are draining.
     void begin_reports() { seen_.clear(); }

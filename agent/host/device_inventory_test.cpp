@@ -65,6 +65,18 @@ TEST_F(ExpectedDevices, LeaveOutRepartitionedGpusAndPlaceholders) {
     EXPECT_EQ(report({{"part", true, "", "0000:01:00.0"}}).size(), 1u);
 }
 
+TEST_F(ExpectedDevices, TakeTheStateOfAPlaceholder) {
+    report({{"known", true, "", "0000:01:00.0"}});
+    for (const bool draining : {true, false}) {
+        const sdk::Device placeholder{"index-0", false, "timeout", "", {}, {}, draining};
+        const auto groups =
+            inventory_->complete({{"acme", "gpu", "unknown", {placeholder}, {}, {}}}, config_);
+        ASSERT_EQ(groups.size(), 1u);
+        EXPECT_EQ(groups[0].devices,
+                  (std::vector<sdk::Device>{{"known", false, "timeout", "0000:01:00.0", {}, {}, draining}}));
+    }
+}
+
 TEST_F(ExpectedDevices, StartAfreshIfTheirFileIsDamaged) {
     report({{"old", true, "", ""}});
     const auto bytes = read_file(dir_ + "/file").value();

@@ -92,9 +92,9 @@ class PluginHost {
     PluginHost& operator=(const PluginHost&) = delete;
     ~PluginHost();  // stop(Orderly) when nobody stopped it
 
-    // Orderly leaves every plugin running, with its record. Dev shuts all of them down (Shutdown, 2 s,
-    // SIGKILL) and removes records, sockets and cgroups. Open calls end with Unavailable or Aborted. Blocks
-    // (Dev: some 2 s at most). Idempotent.
+    // Orderly leaves every plugin without GPUs running, with its record. Dev shuts all of them down
+    // (Shutdown, 2 s, SIGKILL) and removes records, sockets and cgroups. Open calls end with Unavailable or
+    // Aborted. Blocks (Dev: some 2 s at most). Idempotent.
     void stop(StopKind kind);
 
     // The driver of this name, also while its plugin is not running. Before each plugin has told its name (or

@@ -410,7 +410,9 @@ void PluginSupervisor::stop(StopKind kind, std::function<void()> done) {
         self->attempt_timer_.cancel();
         // A process that is still being launched is of no use to the next agent.
         const bool usable = self->healthy_since_ns_ != 0 || self->status().reattached;
-        if (kind != StopKind::Orderly || (self->process_ && !usable))
+        // An open handle of the GPU driver prevents a reset or an upgrade.
+        const bool holds_gpus = self->devices_ && self->devices_->has_gpus();
+        if (kind != StopKind::Orderly || (self->process_ && !usable) || holds_gpus)
             return self->shut_down([self, kind] { self->finish_stop(kind); });
         ++self->attempt_;
         self->let_go_of_connection();

@@ -26,6 +26,7 @@ std::string device_config_id(const PluginSupervisor::Spec& spec) {
 }  // namespace
 
 void PluginSupervisor::devices_ready() {
+    if (devices_->maintenance() == Maintenance::Released) return no_devices("released for maintenance");
     devices_->attach(rpc_);
     open_device_fingerprint();
     healthy();

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "model/interruption.h"
+#include "model/node_faults.h"
 #include "proto/client/state.pb.h"
 
 namespace drover::agent::events {
@@ -260,6 +261,11 @@ model::TaskEvent as_interruption(model::TaskEvent event) {
     event.set_fails_task(true);
     (*event.mutable_details())[std::string(model::kInterruptedDetail)] = "true";
     return event;
+}
+
+model::TaskEvent as_device_fault(model::TaskEvent event, bool batch) {
+    (*event.mutable_details())[model::kDeviceFaultDetail] = "true";
+    return batch ? as_interruption(event) : event;
 }
 
 model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause) {

@@ -57,6 +57,8 @@ model::TaskEvent hook_failed(int64_t now_ns, std::string_view message);
 model::TaskEvent device_failed(int64_t now_ns, std::string_view message);
 // Marks the event as the reason why a batch task failed through no fault of its own.
 model::TaskEvent as_interruption(model::TaskEvent event);
+// Marks a failure that a device caused. For a batch task, that is an interruption.
+model::TaskEvent as_device_fault(model::TaskEvent event, bool batch);
 model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause);  // an interruption
 model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns);    // 0 for a forced stop
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message);

@@ -9,6 +9,7 @@
 #include "agent/common/client_config.h"
 #include "agent/common/failpoint.h"
 #include "agent/common/strand.h"
+#include "agent/devices/device_manager.h"
 #include "agent/integrations/common/tokens.h"
 #include "agent/logs/logd_client.h"
 #include "agent/store/store.h"
@@ -280,6 +281,10 @@ void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
                                 status.error().retry());
         const auto message =
             fmt::format("failed to setup task: {}: {}", failed.name, status.error().message());
+        if (status.error().detail<UnhealthyDevice>())
+            return setup_failed(events::as_device_fault(events::setup_failure(unix_now(), message),
+                                                        model::runs_to_completion(alloc_->job().type())),
+                                Retry::No);
         setup_failed(failed.failure == HookFailure::Validation
                          ? events::failed_validation(unix_now(), message)
                          : events::setup_failure(unix_now(), message),

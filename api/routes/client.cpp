@@ -325,6 +325,7 @@ void apply_node_meta(const ExchangePtr& exchange) {
 void reply_to_repair(const ExchangePtr& on, const Status& status) {
     if (status) return on->reply_empty();
     if (status.error().code() == Code::FailedPrecondition) return on->fail(400, status.error().message());
+    if (status.error().code() == Code::Aborted) return on->fail(409, status.error().message());
     fail_client(on, status.error());
 }
 
@@ -332,9 +333,24 @@ void clear_device_fault(const ExchangePtr& exchange) {
     model::DeviceClearRequest body;
     if (!read_body(exchange, body)) return;
     const auto clear = [id = body.device_id()](const ExchangePtr& on, ports::NodePort& node) {
-        reply_to_repair(on, node.clear_device_fault(id));
+        const auto present = node.clear_device_fault(id);
+        if (!present) return reply_to_repair(on, present.error());
+        *present ? on->reply_empty() : on->reply_json(R"({"Forgotten":true})");
     };
     at_node(exchange, clear, body.node_id());
+}
+
+void release_gpus(const ExchangePtr& exchange) {
+    bool resume = false;
+    if (!read_flag(exchange, "resume", resume)) return;
+    at_node(exchange, [resume](const ExchangePtr& on, ports::NodePort& node) {
+        reply_to_repair(on, node.release_gpus(resume));
+    });
+}
+
+void return_gpus(const ExchangePtr& exchange) {
+    at_node(exchange,
+            [](const ExchangePtr& on, ports::NodePort& node) { reply_to_repair(on, node.return_gpus()); });
 }
 
 void accept_volume(const ExchangePtr& exchange) {
@@ -455,6 +471,8 @@ constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/metadata", read_node_meta, "node:read"},
     {"PUT", "/v1/client/metadata", apply_node_meta, "node:write"},
     {"PUT", "/v1/client/device/clear", clear_device_fault, "node:write"},
+    {"PUT", "/v1/client/gpus/release", release_gpus, "node:write"},
+    {"PUT", "/v1/client/gpus/return", return_gpus, "node:write"},
     {"PUT", "/v1/client/volume/accept", accept_volume, "node:write"},
     {"GET", "/v1/client/images", list_images, "node:read"},
     {"DELETE", "/v1/client/images", remove_image, "node:write"},

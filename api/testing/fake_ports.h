@@ -180,7 +180,9 @@ class FakeNode final : public ports::NodePort {
     Result<std::string> identity_claims_json() override { return std::string("{}"); }
     model::NodeMetaResponse metadata() const override { return {}; }
     Status update_metadata(const model::NodeMetaRequest&) override { return {}; }
-    Status clear_device_fault(const std::string&) override { return {}; }
+    Result<bool> clear_device_fault(const std::string&) override { return true; }
+    Status release_gpus(bool) override { return {}; }
+    Status return_gpus() override { return {}; }
     Status accept_volume(const std::string&) override { return {}; }
     Status renew_identity() override { return {}; }
     std::string node_id() const override { return id; }

@@ -244,7 +244,8 @@ void AllocView::show_resources(const std::string& name) {
     if (const auto hardware = assigned_hardware_text(given); !hardware.empty())
         in_.io.line("\nGiven Hardware\n" + hardware);
     if (used && used->device_stats_size() > 0)
-        in_.io.line(fmt::format("\nDevice Stats\n{}", devices_table(used->device_stats(), {})));
+        in_.io.line(fmt::format("\nDevice Stats\n{}", devices_table(used->device_stats(), {})) +
+                    gpu_utilization_text(used->device_stats()));
     if (used && in_.on("stats")) show_detailed_stats(*used);
 }
 

@@ -18,6 +18,7 @@ struct Host {
     agentconfig::AgentConfig config;
     std::vector<std::string> config_files;
     bool configured = true;  // if false, `config` enables both roles
+    bool tries_gpus = false;
     bool root = ::geteuid() == 0;
 
     // Returns true if root would not get this error. Parsers keep only the text of an errno.

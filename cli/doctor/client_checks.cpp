@@ -135,7 +135,7 @@ void check_client(const Host& host, Report& report) {
     check_node(host, report);
     check_volumes(host, report);
     check_cni(host, report);
-    const auto probe = probe_plugins(host);
+    const auto probe = probe_plugins(host, report);
     if (!probe)
         return report.problem(Severity::Error, "plugins",
                               "cannot check cgroups and plugins: " + probe.error().message(),

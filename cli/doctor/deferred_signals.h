@@ -18,6 +18,8 @@ class DeferredSignals {
         if (const int number = pending_.exchange(0)) std::raise(number);
     }
 
+    static bool is_pending() { return pending_ != 0; }
+
  private:
     static inline std::atomic<int> pending_ = 0;
     std::map<int, void (*)(int)> previous_;

@@ -121,9 +121,10 @@ void check_transit_keys(const Host& host, Report& report) {
     }
 }
 
-void check_host(std::vector<std::string> paths, Report& report) {
+void check_host(std::vector<std::string> paths, bool gpus, Report& report) {
     if (paths.empty() && path_exists(kDefaultConfigDir)) paths.emplace_back(kDefaultConfigDir);
     Host host;
+    host.tries_gpus = gpus;
     if (const auto usable = check_configuration(paths, host, report); !usable)
         return report.problem(Severity::Error, "config", usable.error().message(),
                               host.lacks_permission(usable.error())
@@ -142,7 +143,11 @@ void check_host(std::vector<std::string> paths, Report& report) {
     if (host.configured && host.config.server().enabled()) check_transit_keys(host, report);
     if (const auto level = host.config.server().hold_feature_level(); level > 0)
         report.note("config", fmt::format("hold_feature_level keeps new features above level {} off", level));
-    if (host.config.client().enabled()) check_client(host, report);
+    if (host.config.client().enabled())
+        check_client(host, report);
+    else if (gpus)
+        report.problem(Severity::Error, "gpus", "this host is not a client",
+                       "Run this command on a node with GPUs.");
 }
 
 }  // namespace
@@ -154,7 +159,7 @@ int run_doctor(Invocation& in) {
     log::set_level(log::Level::Off);
     ::setenv("DROVER_DOCTOR", "1", 1);  // for plugins; set before any thread starts
     doctor::Report report(in.io);
-    doctor::check_host(in.list("config"), report);
+    doctor::check_host(in.list("config"), in.on("gpus"), report);
     return report.finish();
 }
 

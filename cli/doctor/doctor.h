@@ -18,7 +18,10 @@ inline Command doctor_command() {
                 "root. Exits with 1 if it finds an error.",
             .general = General::None,
             .flags = {{"config", FlagKind::List,
-                       "An agent configuration file or directory. Default: /etc/drover.d."}},
+                       "An agent configuration file or directory. Default: /etc/drover.d."},
+                      {"gpus", FlagKind::Bool,
+                       "Also run a task on each free GPU under exec and oci, and initialize the vendor's "
+                       "library in it."}},
             .run = run_doctor};
 }
 

@@ -83,7 +83,8 @@ void check_driver(const Host& host, const agent::DriverStatus& driver, Report& r
     report.note("drivers", fmt::format("{}\nTo use it: {}", text, driver_fix(driver)));
 }
 
-void report_trial_task(const Host& host, const std::string& driver, const Status& ran, Report& report) {
+void report_trial_task(const Host& host, const std::string& driver, const Result<std::string>& ran,
+                       Report& report) {
     if (ran) return report.ok("tasks", driver + " ran a task");
     const auto text =
         fmt::format("{} cannot run a script in the task's directory: {}", driver, ran.error().message());
@@ -140,6 +141,20 @@ void check_device_group(const sdk::DeviceGroup& group, Report& report) {
                            "Look for its errors in `dmesg`, then reset or replace the device.");
 }
 
+void check_nvidia_setup(const Host& host, const PluginProbe& probe, Report& report) {
+    const auto gpus = std::ranges::find(probe.devices, "nvidia", &sdk::DeviceGroup::vendor);
+    if (gpus == probe.devices.end()) return;
+    if (gpus->attributes.contains("cdi_missing"))
+        report.problem(Severity::Warning, "devices",
+                       "the GPUs have no CDI specification, so the node gets no oci tasks with GPUs",
+                       "Install NVIDIA's container toolkit, and run `nvidia-ctk cdi generate "
+                       "--output=/etc/cdi/nvidia.yaml`.");
+    if (!host.config.client().options().contains("gpu.visible_devices"))
+        report.note("devices",
+                    "CUDA_VISIBLE_DEVICES holds UUIDs, which some versions of vLLM and DeepSpeed reject.\n"
+                    R"(For indexes, set client { options = { "gpu.visible_devices" = "index" } }.)");
+}
+
 void check_plugin(const Host& host, const agent::PluginStatus& plugin, const PluginProbe& probe,
                   Report& report) {
     using agent::PluginState;
@@ -165,6 +180,7 @@ void check_plugin(const Host& host, const agent::PluginStatus& plugin, const Plu
 
 void check_plugins(const Host& host, const PluginProbe& probe, Report& report) {
     for (const auto& group : probe.devices) check_device_group(group, report);
+    check_nvidia_setup(host, probe, report);
     for (const auto& plugin : probe.plugins) check_plugin(host, plugin, probe, report);
     for (const auto& [driver, ran] : probe.trial_tasks) report_trial_task(host, driver, ran, report);
     for (const auto& file : probe.external_files)

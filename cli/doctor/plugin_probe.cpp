@@ -3,6 +3,7 @@
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
+#include <filesystem>
 #include <future>
 #include <thread>
 
@@ -10,6 +11,7 @@
 #include "agent/host/discover.h"
 #include "cgroup/services.h"
 #include "cli/doctor/deferred_signals.h"
+#include "cli/doctor/gpu_checks.h"
 #include "cli/doctor/trial_task.h"
 #include "daemon/agent_config.h"
 
@@ -39,7 +41,35 @@ agent::PluginBlock without_state_dir(agent::PluginBlock block) {
     return block;
 }
 
-Status try_plugins(const Host& host, const agent::PluginHostOptions& options, PluginProbe& probe) {
+// The trial's image must stay out of the agent's store.
+agent::PluginHostOptions with_private_images(agent::PluginHostOptions options) {
+    for (auto& block : options.blocks) {
+        if (!block.config || !block.label.ends_with("oci")) continue;
+        auto config = std::make_shared<model::MapValue>();
+        if (block.config->fields().contains("runtime"))
+            (*config->mutable_fields())["runtime"] = block.config->fields().at("runtime");
+        block.config = std::move(config);
+    }
+    return options;
+}
+
+// Lets the private instances know the expected devices and the recorded faults, where those can be read.
+void copy_device_records(const Host& host, const std::string& dir) {
+    auto client = host.config.client();
+    agent::complete_directories(client, host.config.data_dir());
+    auto names = list_dir(client.state_dir()).value_or(std::vector<std::string>());
+    std::erase_if(names, [](const auto& name) {
+        return !name.starts_with("devices-") || name.ends_with(".maintenance");
+    });
+    if (make_dirs(dir + "/tasks", 0700)) names.emplace_back("tasks/.nvidia-faults");
+    std::error_code unreadable;
+    for (const auto& name : names)
+        std::filesystem::copy(join_path(client.state_dir(), name), join_path(dir, name),
+                              std::filesystem::copy_options::recursive, unreadable);
+}
+
+Status with_plugins(const agent::PluginHostOptions& options,
+                    const std::function<void(agent::PluginHost&)>& use) {
     std::promise<void> settled;
     const auto done = settled.get_future();
     boost::asio::io_context io;
@@ -50,6 +80,21 @@ Status try_plugins(const Host& host, const agent::PluginHostOptions& options, Pl
         auto& plugins = **started;
         plugins.when_settled(kFingerprintTimeoutNs, [&] { settled.set_value(); });
         done.wait();
+        use(plugins);
+        plugins.stop(agent::StopKind::Dev);
+    }
+    io.stop();
+    thread.join();
+    return started ? Status() : started.error();
+}
+
+Status try_plugins(const Host& host, const agent::PluginHostOptions& options, PluginProbe& probe,
+                   Report& report) {
+    if (host.tries_gpus && !host.root) report.needs_root("gpus", "trial tasks need root");
+    if (host.tries_gpus && host.root)
+        DROVER_CHECK(with_plugins(with_private_images(options),
+                                  [&](auto& plugins) { try_gpus(host, plugins, options, report); }));
+    return with_plugins(options, [&](agent::PluginHost& plugins) {
         probe.plugins = plugins.plugins();
         for (const auto& driver : plugins.drivers()) probe.drivers[driver.name] = driver;
         for (const auto& source : plugins.devices())
@@ -57,13 +102,9 @@ Status try_plugins(const Host& host, const agent::PluginHostOptions& options, Pl
         // The other drivers need an image or a program from elsewhere.
         for (const char* name : {"exec", "raw_exec"})
             if (const auto driver = plugins.driver(name); driver && (*driver)->status().healthy && host.root)
-                probe.trial_tasks.emplace(
-                    name, run_trial_task(host, **driver, options.state_dir, options.cgroup_parent));
-        plugins.stop(agent::StopKind::Dev);
-    }
-    io.stop();
-    thread.join();
-    return started ? Status() : started.error();
+                probe.trial_tasks.emplace(name, run_trial_task(host, **driver, options.state_dir,
+                                                               options.cgroup_parent, script_trial()));
+    });
 }
 
 Status remove_probe_cgroup(const std::string& path) {
@@ -74,7 +115,7 @@ Status remove_probe_cgroup(const std::string& path) {
 
 }  // namespace
 
-Result<PluginProbe> probe_plugins(const Host& host) {
+Result<PluginProbe> probe_plugins(const Host& host, Report& report) {
     const auto& config = host.config;
     PluginProbe probe;
     agent::PluginHostOptions options;
@@ -100,13 +141,14 @@ Result<PluginProbe> probe_plugins(const Host& host) {
     std::string dir = "/tmp/drover-doctor.XXXXXX";
     if (!::mkdtemp(dir.data())) return Error::from_errno("create a directory in /tmp");
     options.state_dir = dir;
+    copy_device_records(host, dir);
     std::string group;
     if (!config.client().cgroup_parent().empty() && cgroup::mounted().version != cgroup::Version::None) {
         group = cgroup_beside(config.client().cgroup_parent(), dir.substr(dir.rfind('/') + 1));
         probe.cgroup_refusal = cgroup::refusal(group);
     }
     options.cgroup_parent = probe.cgroup_refusal ? "" : group;
-    const auto collected = try_plugins(host, options, probe);
+    const auto collected = try_plugins(host, options, probe, report);
     if (const auto made = cgroup::Cgroup::open(options.cgroup_parent))
         for (const auto& file : cgroup::cgconfig_files())
             if (read_file(file).value_or("").find(config.client().cgroup_parent()) != std::string::npos)

@@ -14,7 +14,7 @@ struct PluginProbe {
     std::optional<Error> cgroup_refusal;
     std::vector<agent::PluginStatus> plugins;
     std::map<std::string, agent::DriverStatus> drivers;
-    std::map<std::string, Status> trial_tasks;                                  // by driver
+    std::map<std::string, Result<std::string>> trial_tasks;                     // by driver
     std::map<std::string, std::vector<std::string>> unknown_cgconfig_settings;  // by file
     std::vector<sdk::DeviceGroup> devices;
     std::vector<std::string> external_files;
@@ -23,6 +23,6 @@ struct PluginProbe {
 };
 
 // Removes what it created before it returns, and defers termination signals until then.
-Result<PluginProbe> probe_plugins(const Host& host);
+Result<PluginProbe> probe_plugins(const Host& host, Report& report);
 
 }  // namespace drover::cli::doctor

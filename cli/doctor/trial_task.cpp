@@ -34,13 +34,13 @@ Status run_to_exit(agent::Driver& driver, const sdk::TaskConfig& config) {
     return make_error(Code::Unknown, "it exited with code {} and signal {}", exit.exit_code, exit.signal);
 }
 
-Status prepare_and_run(agent::Driver& driver, agent::TaskContext& task) {
+Result<std::string> prepare_and_run(agent::Driver& driver, agent::TaskContext& task, const Trial& trial) {
     DROVER_CHECK(prepare_task(task));
     auto& config = task.config;
-    config.stdout_path = config.stderr_path = "";
-    const auto script = config.task_dir() + "/local/trial";
-    DROVER_CHECK(write_file(script, "#!/bin/sh\n"));
-    if (::chmod(script.c_str(), 0755) != 0) return Error::from_errno(script);
+    config.stdout_path = task.fifo_dir + "/stdout";
+    config.stderr_path = task.fifo_dir + "/stderr";
+    for (const auto& path : {config.stdout_path, config.stderr_path}) DROVER_CHECK(write_file(path, ""));
+    DROVER_CHECK(trial.prepare(task));
     const std::shared_ptr<const model::MapValue> block(task.alloc, &task.task->config());
     const auto no_variables = [] { return std::map<std::string, std::string>(); };
     DROVER_TRY(config.msgpack_driver_config, await_driver<std::string>([&](auto done) {
@@ -49,7 +49,11 @@ Status prepare_and_run(agent::Driver& driver, agent::TaskContext& task) {
     const Status ran = run_to_exit(driver, config);
     const Status destroyed = await_driver<void>(
         [&](auto done) { driver.destroy_task(config.id, agent::Driver::Destroy::Force, done); });
-    return ran ? destroyed : ran;
+    std::string output(
+        trim(read_file(config.stdout_path).value_or("") + read_file(config.stderr_path).value_or("")));
+    if (!ran) return Error(ran.error().code(), ran.error().message() + (output.empty() ? "" : ": " + output));
+    DROVER_CHECK(destroyed);
+    return output;
 }
 
 }  // namespace
@@ -74,12 +78,21 @@ std::string noexec_mount(const std::string& path) {
     return mount;
 }
 
-Status run_trial_task(const Host& host, agent::Driver& driver, const std::string& state_dir,
-                      const std::string& cgroup_parent) {
+Trial script_trial() {
+    return {R"({"command": "trial"})", 64, [](agent::TaskContext& task) -> Status {
+                const auto script = task.config.task_dir() + "/local/trial";
+                DROVER_CHECK(write_file(script, "#!/bin/sh\n"));
+                return ::chmod(script.c_str(), 0755) == 0 ? Status() : Error::from_errno(script);
+            }};
+}
+
+Result<std::string> run_trial_task(const Host& host, agent::Driver& driver, const std::string& state_dir,
+                                   const std::string& cgroup_parent, const Trial& trial) {
     model::Job job;
     DROVER_CHECK(model::json::decode(
-        R"({"ID": "doctor", "TaskGroups": [{"Name": "trial", "Tasks": [{"Name": "trial",
-            "Config": {"command": "trial"}, "Resources": {"CPU": 100, "MemoryMB": 64}}]}]})",
+        fmt::format(R"({{"ID": "doctor", "TaskGroups": [{{"Name": "trial", "Tasks": [{{"Name": "trial",
+            "Config": {}, "Resources": {{"CPU": 100, "MemoryMB": {}}}}}]}}]}})",
+                    trial.config, trial.memory_mb),
         job));
     job.mutable_task_groups(0)->mutable_tasks(0)->set_driver(driver.name());
     DROVER_TRY(auto capabilities,
@@ -92,7 +105,7 @@ Status run_trial_task(const Host& host, agent::Driver& driver, const std::string
     client.set_alloc_mounts_dir(dir + "/alloc_mounts");
     client.set_cgroup_parent(cgroup_parent);
     auto task = place_task(job, {}, std::make_shared<model::Node>(), client, std::move(capabilities));
-    Status ran = prepare_and_run(driver, task);
+    auto ran = prepare_and_run(driver, task, trial);
     DROVER_CHECK(task.dir.destroy());
     DROVER_CHECK(remove_tree(dir));
     return ran;

@@ -4,7 +4,7 @@
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "model/status.h"
-#include "proto/model/device_use.pb.h"
+#include "proto/cluster/health.pb.h"
 
 namespace drover::cli {
 namespace {
@@ -12,13 +12,13 @@ namespace {
 struct GpuCounts {
     int free = 0, used = 0, unhealthy = 0, offline = 0;
 
-    void add(const model::NodeListStub& node, const model::DeviceUse& use) {
+    void add(const model::NodeListStub& node, const model::NodeDevice& gpu, bool is_used, bool fails_check) {
         const bool is_ready = node.status() == model::kNodeStatusReady;
-        if (is_ready && !use.device().healthy())
+        if (is_ready && !gpu.healthy())
             ++unhealthy;
-        else if (is_ready && !use.holders().empty())
+        else if (is_ready && is_used)
             ++used;
-        else if (is_ready && node.scheduling_eligibility() == model::kNodeEligible)
+        else if (is_ready && node.scheduling_eligibility() == model::kNodeEligible && !fails_check)
             ++free;
         else
             ++offline;
@@ -28,13 +28,24 @@ struct GpuCounts {
 Result<std::map<std::string, GpuCounts>> count_gpus(api::Client& client) {
     DROVER_TRY(const auto reply, client.get("/v1/nodes", {{"resources", "true"}}));
     DROVER_TRY(const auto nodes, read_list<model::NodeListStub>(reply.body));
+    // This covers the namespaces that the token cannot read, too.
+    cluster::ClusterUtilization utilization;
+    DROVER_CHECK(client.get_message("/v1/utilization", utilization, {{"gpus", "true"}}));
+    std::set<std::pair<std::string, std::string>> used;
+    for (const auto& gpu : utilization.gpus())
+        if (gpu.reserved() > 0) used.emplace(gpu.node_id(), gpu.id());
+    cluster::ProblemList health;
+    DROVER_CHECK(client.get_message("/v1/problems", health));
+    std::set<std::string> closed;
+    for (const auto& problem : health.problems())
+        if (problem.kind() == "node-check-failing") closed.insert(problem.node_id());
     std::map<std::string, GpuCounts> models;
-    for (const auto& node : nodes) {
-        if (node.node_resources().devices().empty()) continue;
-        DROVER_TRY(const auto uses, get_list<model::DeviceUse>(client, "/v1/node/" + node.id() + "/devices"));
-        for (const auto& use : uses)
-            if (use.group().find("/gpu/") == use.group().find('/')) models[use.group()].add(node, use);
-    }
+    for (const auto& node : nodes)
+        for (const auto& group : node.node_resources().devices())
+            for (const auto& gpu : group.instances())
+                if (group.type() == "gpu")
+                    models[group.vendor() + "/gpu/" + group.name()].add(
+                        node, gpu, used.contains({node.id(), gpu.id()}), closed.contains(node.id()));
     return models;
 }
 
@@ -48,9 +59,7 @@ int node_gpus(Invocation& in) {
         rows.push_back({name, std::to_string(one.free), std::to_string(one.used),
                         std::to_string(one.unhealthy), std::to_string(one.offline)});
     in.io.line(models->empty() ? "No GPUs" : table(rows));
-    if (const auto token = client->get("/v1/acl/token/self");
-        token && text_at(try_parse_json(token->body), "Type") == "client")
-        in.io.warn_line("GPUs that are used in namespaces which this token cannot read count as free.");
+
     return kExitOk;
 }
 
@@ -61,7 +70,7 @@ std::vector<Command> node_gpus_commands() {
              .synopsis = "Counts the cluster's GPUs by model",
              .usage = "[options]",
              .description = "A GPU is used if a task has any share of it. It is offline if its node is down, "
-                            "or if it is idle on an ineligible node.",
+                            "or if it is idle on a node that is ineligible or fails its check.",
              .flags = {},
              .args = {0, 0},
              .run = node_gpus}};

@@ -9,9 +9,11 @@
 #include "cli/output/hardware_text.h"
 #include "cli/output/show.h"
 #include "cli/plugin/plugin_verbs.h"
+#include "model/node_faults.h"
 #include "model/resources.h"
 #include "model/status.h"
 #include "model/volumes.h"
+#include "proto/cluster/health.pb.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -120,6 +122,8 @@ void NodeView::show_basics() {
                        {"Status", node_.status()},
                        {"CSI Controllers", names(node_.csi_controller_plugins())},
                        {"CSI Drivers", names(node_.csi_node_plugins())}};
+    if (node_.attributes().contains(model::kNodeCheckFailure))
+        pairs.emplace_back("Check", "failing, so the node takes no new work; see drover health");
     if (auto attributes = node_.attributes(); attributes.contains("drover.version"))
         pairs.emplace_back(
             "Drover", version_with_revision(attributes["drover.version"], attributes["drover.revision"]));
@@ -247,7 +251,7 @@ void NodeView::show_host() {
     if (auto devices = devices_table(host_.device_stats(), node_.node_resources().devices());
         !devices.empty()) {
         title("Device Resource Utilization");
-        in_.io.line(devices);
+        in_.io.line(devices + gpu_utilization_text(host_.device_stats()));
     }
     if (!in_.on("stats")) return;
     title("CPU Stats");
@@ -333,7 +337,13 @@ int NodeView::show(const std::string& id) {
     show_events();
     show_resources();
     show_host();
-    if (const auto holders = device_holders_table(node_, allocs_); !holders.empty()) {
+    std::set<std::string> in_use;
+    if (cluster::ClusterUtilization used;
+        !node_.node_resources().devices().empty() &&
+        extras_.get_message("/v1/utilization", used, {{"gpus", "true"}, {"node_id", node_.id()}}))
+        for (const auto& gpu : used.gpus())
+            if (gpu.reserved() > 0) in_use.insert(gpu.id());
+    if (const auto holders = device_holders_table(node_, allocs_, in_use); !holders.empty()) {
         title("Devices");
         in_.io.line(holders);
     }

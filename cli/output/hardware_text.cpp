@@ -22,6 +22,16 @@ std::string holder_text(const std::string& job, const std::string& task, const s
     return fmt::format("{}/{} ({})", job, task, limit_id(alloc_id, kShortId));
 }
 
+std::map<std::string, int64_t> gpu_percents(const DeviceStatsList& stats) {
+    std::map<std::string, int64_t> percents;
+    for (const auto& group : stats)
+        for (const auto& [id, gpu] : group.instance_stats())
+            if (const auto found = gpu.stats().attributes().find("GPU utilization");
+                found != gpu.stats().attributes().end())
+                percents[id] = found->second.int_numerator_val();
+    return percents;
+}
+
 struct Branch {
     std::string text;
     std::vector<Branch> children = {};
@@ -150,11 +160,13 @@ std::string topology_text(const model::Node& node, const std::vector<model::Allo
     return TopologyTree(node, allocs).text();
 }
 
-std::string device_holders_table(const model::Node& node, const std::vector<model::Allocation>& allocs) {
+std::string device_holders_table(const model::Node& node, const std::vector<model::Allocation>& allocs,
+                                 const std::set<std::string>& in_use) {
     std::vector<Row> rows = {{"Device", "Held By", "Share", "Health"}};
     for (const auto& use : model::device_uses(node, allocs)) {
         const auto& device = use.device();
-        Row row = {fmt::format("{}[{}]", use.group(), device.id()), "-", "-",
+        Row row = {fmt::format("{}[{}]", use.group(), device.id()),
+                   in_use.contains(device.id()) ? "another namespace" : "-", "-",
                    device.healthy() ? "healthy" : "unhealthy: " + device.health_description()};
         if (use.holders().empty()) rows.push_back(row);
         for (const auto& one : use.holders()) {
@@ -164,6 +176,27 @@ std::string device_holders_table(const model::Node& node, const std::vector<mode
         }
     }
     return rows.size() > 1 ? table(rows, Empty::Keep) : "";
+}
+
+std::string gpu_utilization_text(const DeviceStatsList& stats) {
+    std::vector<Row> rows;
+    for (const auto& [id, percent] : gpu_percents(stats)) rows.push_back({id, fmt::format("{} %", percent)});
+    return rows.empty() ? "" : "\n\nGPU Utilization\n" + table(rows);
+}
+
+std::pair<std::string, std::string> gpu_usage_summary(const DeviceStatsList& stats) {
+    const auto percents = gpu_percents(stats);
+    double sum = 0;
+    for (const auto& [id, percent] : percents) sum += static_cast<double>(percent);
+    uint64_t used = 0, size = 0;
+    for (const auto& group : stats)
+        for (const auto& [id, gpu] : group.instance_stats()) {
+            if (group.type() != "gpu" || gpu.summary().unit() != "MiB") continue;
+            used += static_cast<uint64_t>(gpu.summary().int_numerator_val());
+            size += static_cast<uint64_t>(gpu.summary().int_denominator_val());
+        }
+    return {percents.empty() ? "-" : fmt::format("{:.0f}", sum / static_cast<double>(percents.size())),
+            size == 0 ? "-" : format_bytes(used << 20) + "/" + format_bytes(size << 20)};
 }
 
 std::string assigned_hardware_text(const model::AllocatedTaskResources& assigned) {

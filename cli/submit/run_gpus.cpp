@@ -29,7 +29,7 @@ bool has_whole_gpus(api::Client& client, const RunSpec& spec, const model::Names
         return group.type() == "gpu" && !attributes.contains("kind") &&
                RE2::PartialMatch(group.name(), pattern) &&
                (memory == attributes.end() ? 0 : memory->second.int_()) >= least_gpu_memory_mb(spec) &&
-               std::ranges::any_of(group.instances(), &model::NodeDevice::healthy);
+               group.name() != "unknown";
     };
     const auto& pool = ns.node_pool_configuration().default_();
     return nodes && std::ranges::any_of(*nodes, [&](const model::NodeListStub& node) {

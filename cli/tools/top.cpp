@@ -12,6 +12,7 @@
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/output/hardware_text.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -25,6 +26,7 @@ struct TopTask {
     std::string name;
     double percent = 0, mhz = 0;
     uint64_t bytes = 0;
+    std::pair<std::string, std::string> gpu;  // see gpu_usage_summary()
 };
 
 // Fetches the usage of all allocations once, in parallel.
@@ -75,7 +77,7 @@ class UsagePoll {
         const auto& memory = used.memory_stats();  // prefer RSS, as `alloc status` does
         const bool has_rss = std::count(memory.measured().begin(), memory.measured().end(), "RSS") > 0;
         tasks.push_back({&alloc, name, used.cpu_stats().percent(), used.cpu_stats().total_ticks(),
-                         has_rss ? memory.rss() : memory.usage()});
+                         has_rss ? memory.rss() : memory.usage(), gpu_usage_summary(used.device_stats())});
     }
 
     const std::vector<model::AllocationListStub>& allocs_;
@@ -108,6 +110,9 @@ void sort_top(std::vector<TopTask>& tasks, const std::string& by) {
 
 std::string top_text(const Invocation& in, const std::vector<TopTask>& tasks, size_t shown) {
     std::vector<Row> rows = {{"Alloc ID", "Namespace", "Job", "Task", "Node", "CPU %", "CPU", "Memory"}};
+    const bool has_gpus = std::ranges::any_of(
+        tasks, [](const TopTask& task) { return task.gpu.first != "-" || task.gpu.second != "-"; });
+    if (has_gpus) rows[0].insert(rows[0].end(), {"GPU %", "GPU Memory"});
     double mhz = 0;
     uint64_t bytes = 0;
     std::set<std::string_view> nodes;
@@ -126,6 +131,7 @@ std::string top_text(const Invocation& in, const std::vector<TopTask>& tasks, si
              fmt::format("{:.0f}/{} MHz", task.mhz, reserved.cpu().cpu_shares()),
              fmt::format("{}/{}", format_bytes(task.bytes),
                          format_bytes(static_cast<uint64_t>(reserved.memory().memory_mb()) << 20))});
+        if (has_gpus) rows.back().insert(rows.back().end(), {task.gpu.first, task.gpu.second});
     }
     return fmt::format("Tasks: {}, nodes: {}, CPU: {:.0f} MHz, memory: {}\n\n{}", tasks.size(), nodes.size(),
                        mhz, format_bytes(bytes), table(rows));
@@ -177,7 +183,7 @@ int top(Invocation& in) {
 std::vector<Command> top_commands() {
     return {
         {.name = "top",
-         .synopsis = "Shows the CPU and memory usage of running tasks",
+         .synopsis = "Shows the CPU, memory and GPU usage of running tasks",
          .usage = "[options]",
          .description =
              "Lists used and reserved resources for all nodes, and for all namespaces unless one is "

@@ -227,6 +227,16 @@ int nvmlDeviceGetNvLinkRemotePciInfo_v2(void* d, unsigned link, PciInfo* out) {
     out->bus = static_cast<unsigned>(std::stoul(items(d, "nvlink").at(link)));
     return kSuccess;
 }
+// The library also serves as libcuda.so.1, which fails with $DROVER_FAKE_CUDA_ERROR.
+int cuInit(unsigned) {
+    const char* error = std::getenv("DROVER_FAKE_CUDA_ERROR");
+    return error ? std::stoi(error) : 0;
+}
+int cuDeviceGetCount(int* count) {
+    *count = std::getenv("CUDA_VISIBLE_DEVICES") ? 1 : 0;
+    return 0;
+}
+
 int nvmlDeviceGetComputeRunningProcesses_v3(void* d, unsigned* count, nvml::Process* out) {
     *count = 0;
     for (const auto& item : items(d, "processes"))

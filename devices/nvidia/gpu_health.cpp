@@ -60,17 +60,18 @@ GpuHealth current_health(const Gpu& gpu) {
         return {Severity::Drain, "the driver requests a reboot of the machine"};
     if (awaits_reset(gpu)) return {Severity::Drain, "the driver requests a reset of the GPU"};
     if (gpu.recovery == Gpu::Recovery::Imex)
-        return {Severity::Drain, "the driver requests a recovery of the IMEX domain; check nvidia-imex"};
+        return {Severity::Withhold, "the driver requests a recovery of the IMEX domain; check nvidia-imex"};
     if (gpu.recovery && gpu.recovery != Gpu::Recovery::None)
         return {Severity::Drain, fmt::format("the driver requests recovery action {}; see `nvidia-smi -q`",
                                              static_cast<int>(*gpu.recovery))};
     if (gpu.lacks_instances)
         return {
-            Severity::Drain,
+            Severity::Withhold,
             "MIG mode is on, but there are no instances; create them with `nvidia-smi mig`, or turn it off"};
     if (!gpu.fabric_error.empty())
-        return {Severity::Drain, fmt::format("the NVLink fabric is not ready ({}); check the fabric manager",
-                                             gpu.fabric_error)};
+        return {
+            Severity::Withhold,
+            fmt::format("the NVLink fabric is not ready ({}); check the fabric manager", gpu.fabric_error)};
     return {};
 }
 

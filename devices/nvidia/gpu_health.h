@@ -7,8 +7,9 @@ namespace drover::devices {
 
 enum class Severity {
     None,
-    Drain,  // the GPU gets no new tasks
-    Fatal,  // its running tasks fail too
+    Withhold,  // the GPU gets no new tasks
+    Drain,     // services also move to other GPUs
+    Fatal,     // its running tasks fail too
 };
 
 struct GpuHealth {

@@ -107,6 +107,10 @@ std::map<std::string, std::string> gpu_cdi_errors(const std::vector<Gpu>& all, c
     return errors;
 }
 
+bool has_gpu_cdi(const std::string& root) {
+    return cdi::Registry::load(root).has_kind(kCdiKind);
+}
+
 Status check_memory_limit_hook(const std::vector<std::string>& cdi_names, const std::string& root) {
     DROVER_TRY(const auto edits, cdi::Registry::load(root).resolve(cdi_names));
     for (const auto& hook : edits.hooks)

@@ -18,6 +18,7 @@ std::vector<sdk::DeviceNode> gpu_nodes(const std::vector<Gpu>& gpus, const std::
 // every GPU of the node.
 std::vector<std::string> gpu_cdi_names(const std::vector<Gpu>& gpus, const std::vector<Gpu>& all,
                                        const std::string& root);
+bool has_gpu_cdi(const std::string& root);  // whether any specification defines NVIDIA GPUs
 // Returns, by UUID, why a GPU's CDI specification would fail its tasks.
 std::map<std::string, std::string> gpu_cdi_errors(const std::vector<Gpu>& all, const std::string& root);
 // Checks that these CDI devices run NVIDIA's hook that limits a cgroup's GPU memory.

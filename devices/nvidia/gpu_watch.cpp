@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "devices/nvidia/gpu_nodes.h"
+#include "devices/sysfs.h"
 
 namespace drover::devices {
 namespace {
@@ -42,12 +43,25 @@ void find_direct_links(std::vector<GpuScan::Entry>& gpus) {
                 entry.links[peer.gpu.uuid] = link->second;
 }
 
-// Describes a GPU that has never responded, and so has no UUID or model name.
-Gpu unidentified_gpu(unsigned index) {
+// Describes a GPU that does not respond, and so has no UUID or model name.
+GpuScan::Entry unidentified_gpu(std::string id, std::string reason, std::string address = "") {
     Gpu gpu;
-    gpu.uuid = fmt::format("index-{}", index);
+    gpu.uuid = std::move(id);
     gpu.name = "unknown";
-    return gpu;
+    gpu.pci_bus_id = std::move(address);
+    return {gpu, {Severity::Fatal, std::move(reason)}};
+}
+
+// Adds the GPUs that the kernel has bound to NVIDIA's driver, but that NVML does not count.
+void add_unlisted_gpus(const std::string& root, std::vector<GpuScan::Entry>& gpus) {
+    const auto dir = root + "/sys/bus/pci/drivers/nvidia/";
+    for (const auto& address : sysfs::names(dir)) {
+        const auto is_here = [&](const auto& entry) { return entry.gpu.pci_bus_id == address; };
+        if (sysfs::text(dir + address + "/class").starts_with("0x03") && std::ranges::none_of(gpus, is_here))
+            gpus.push_back(unidentified_gpu(
+                "pci-" + address, "it is on the PCI bus, but the driver does not list it; see `dmesg`",
+                address));
+    }
 }
 
 }  // namespace
@@ -104,20 +118,27 @@ Result<GpuScan> GpuWatch::query_driver() {
     }
     DROVER_TRY(out.driver_version, nvml_->driver_version());
     std::map<std::string, size_t> positions;
+    auto earlier = std::exchange(failing_since_, {});
     for (unsigned i = 0; i < *count; ++i) {
         auto found = nvml_->at(i);
         if (!found) found = nvml_->at(i);  // Retry once, because marking a GPU unhealthy stops its tasks.
-        if (found) known_[i] = std::move(*found);
-        if (!known_.contains(i)) known_[i] = {unidentified_gpu(i)};
-        for (const Gpu& gpu : known_[i]) {
+        if (!found) {
+            const auto& error = found.error().message();
+            auto& entry = out.gpus.emplace_back(unidentified_gpu(fmt::format("index-{}", i), error));
+            failing_since_[i] = earlier.try_emplace(i, mono_now()).first->second;
+            if (!error.ends_with("GPU is lost") && mono_now() - failing_since_[i] < kMinute)
+                entry.current.severity = Severity::Withhold;  // the error may pass
+            continue;
+        }
+        for (const Gpu& gpu : *found) {
             if (const auto [first, fresh] = positions.emplace(gpu.uuid, out.gpus.size()); !fresh)
                 out.gpus[first->second].current = {Severity::Fatal,
                                                    "the driver reports this UUID for more than one GPU"};
             else
-                out.gpus.push_back(
-                    {gpu, found ? current_health(gpu) : GpuHealth{Severity::Fatal, found.error().message()}});
+                out.gpus.push_back({gpu, current_health(gpu)});
         }
     }
+    if (failing_since_.empty()) add_unlisted_gpus(root_, out.gpus);  // a failing GPU's address is unknown
     check_uvm(out);
     name_link_groups(out.gpus);
     find_direct_links(out.gpus);
@@ -169,7 +190,7 @@ void GpuWatch::check_uvm(GpuScan& scan) {
     if (ready) return;
     const auto reason = fmt::format("CUDA needs /dev/nvidia-uvm ({}); run `nvidia-modprobe -u -c=0`",
                                     ready.error().message());
-    for (auto& entry : scan.gpus) entry.current.escalate({Severity::Drain, reason});
+    for (auto& entry : scan.gpus) entry.current.escalate({Severity::Withhold, reason});
 }
 
 void GpuWatch::log_changes(const GpuScan& scan) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Scans NVIDIA GPUs and their health with a timeout, and remembers lost and faulted GPUs. Thread-safe.
+// Scans NVIDIA GPUs and their health with a timeout, and remembers their faults. Thread-safe.
 #pragma once
 #include <chrono>
 #include <future>
@@ -57,8 +57,8 @@ class GpuWatch : public std::enable_shared_from_this<GpuWatch> {
     std::shared_future<Result<GpuScan>> pending_;
     // Only the scanning thread uses the members below.
     std::shared_ptr<const Nvml> nvml_;  // reset when the driver fails
-    // The last successful query for each NVML index, kept because a lost GPU can no longer be queried.
-    std::map<unsigned, std::vector<Gpu>> known_;
+
+    std::map<unsigned, int64_t> failing_since_;  // by NVML index
     std::map<std::string, std::string> logged_;  // the last health description, by UUID
     int64_t next_modprobe_ns_ = 0;
 };

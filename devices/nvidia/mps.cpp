@@ -33,6 +33,8 @@ Result<pid_t> listener_pid(const std::string& path) {
     return ::getsockopt(connection.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? peer.pid : 0;
 }
 
+}  // namespace
+
 Status check_mps_daemon(const MpsDaemon& daemon) {
     const auto pid = listener_pid(daemon.pipe_directory + "/control");
     if (!pid)
@@ -49,8 +51,6 @@ Status check_mps_daemon(const MpsDaemon& daemon) {
             daemon.shm_directory);
     return {};
 }
-
-}  // namespace
 
 Status add_mps_client(const MpsDaemon& daemon, size_t gpus, const sdk::DeviceShare& share,
                       sdk::DeviceReservation& out) {

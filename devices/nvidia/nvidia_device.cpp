@@ -195,7 +195,10 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
     std::map<std::string, int64_t> smallest_mib;
     std::map<std::string, std::string> cdi_errors;
     if (now.cdi) cdi_errors = gpu_cdi_errors(all_gpus(seen), root_);
-    const auto start_fault = start_probe_.fault(kPollsPerStartProbe * now.fingerprint_period.count());
+    auto start_fault = start_probe_.fault(kPollsPerStartProbe * now.fingerprint_period.count());
+    if (start_fault.empty() && !now.mps_pipe_directory.empty())
+        if (const auto usable = check_mps_daemon({now.mps_pipe_directory, now.mps_shm_directory}); !usable)
+            start_fault = usable.error().message();
     for (const auto& entry : seen.gpus) {
         const Gpu& gpu = entry.gpu;
         sdk::DeviceGroup& group = group_of(groups, group_name(gpu, seen, now));
@@ -206,20 +209,24 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
             smallest_mib[group.name] = memory_mib;
             group.attributes = attributes(gpu, seen.driver_version);
             group.sharing = sharing_of(gpu, now);
+            if (has_replicas(gpu, now)) group.attributes.insert({"kind", {std::string("shared"), ""}});
         }
         auto health = entry.health();
-        if (!start_fault.empty()) health.escalate({Severity::Drain, start_fault});
-        if (cdi_errors.contains(gpu.uuid)) health.escalate({Severity::Drain, cdi_errors.at(gpu.uuid)});
+        if (!start_fault.empty()) health.escalate({Severity::Withhold, start_fault});
+        if (cdi_errors.contains(gpu.uuid)) health.escalate({Severity::Withhold, cdi_errors.at(gpu.uuid)});
         group.devices.push_back({.id = gpu.uuid,
                                  .healthy = health.healthy(),
                                  .health_description = health.reason,
                                  .pci_bus_id = gpu.pci_bus_id,
                                  .link_group = entry.link_group,
                                  .links = entry.links,
-                                 .draining = health.severity == Severity::Drain});
+                                 .draining = !health.healthy() && health.severity != Severity::Fatal,
+                                 .evacuate = health.severity == Severity::Drain});
     }
     if (const auto domain = nvlink_domain(seen); !domain.empty())
         for (auto& group : groups) group.attributes["nvlink_domain"] = {domain, ""};
+    if (!has_gpu_cdi(root_))
+        for (auto& group : groups) group.attributes["cdi_missing"] = {true, ""};
     return groups;
 }
 

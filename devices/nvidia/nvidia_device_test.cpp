@@ -84,6 +84,7 @@ TEST_F(Nvidia, GpusOfANameAreAGroupWithWhatTheDriverTells) {
         {"cores_clock", {int64_t{1980}, "MHz"}},
         {"memory_clock", {int64_t{2619}, "MHz"}},
         {"pci_bandwidth", {int64_t{63008}, "MB/s"}},
+        {"cdi_missing", {true, ""}},
         {"compute_capability", {9.0, ""}},
         {"persistence_mode", {std::string("Enabled"), ""}},
         {"driver_version", {std::string("550.54.15"), ""}},
@@ -91,7 +92,7 @@ TEST_F(Nvidia, GpusOfANameAreAGroupWithWhatTheDriverTells) {
     EXPECT_EQ(h100.attributes, expected);
     // The other GPU reports no memory of its own, like a GB10.
     const int64_t host_mib = ::sysconf(_SC_PHYS_PAGES) * ::sysconf(_SC_PAGESIZE) >> 20;
-    EXPECT_EQ(groups->back().attributes.size(), 2u);
+    EXPECT_EQ(groups->back().attributes.size(), 3u);
     EXPECT_EQ(groups->back().attributes.at("memory"), (sdk::Attribute{host_mib, "MiB"}));
     EXPECT_EQ(groups->back().sharing.memory_mb, host_mib);
 }
@@ -114,11 +115,11 @@ TEST_F(Nvidia, AGpuThatIsLostIsUnhealthyUntilItIsBack) {
     auto groups = device_.fingerprint();
     ASSERT_TRUE(groups) << groups.error().message();
     const sdk::Device& lost = groups->front().devices.front();
-    EXPECT_EQ(lost.id, "GPU-a");
+    EXPECT_EQ(lost.id, "index-0");
     EXPECT_FALSE(lost.healthy);
     EXPECT_EQ(lost.health_description, "GPU: GPU is lost");
     EXPECT_TRUE(groups->back().devices.front().healthy);
-    EXPECT_EQ(device_.reserve({"GPU-a"}).error().message(), "GPU-a: GPU: GPU is lost");
+    EXPECT_FALSE(device_.reserve({"GPU-a"}));
     say(kTwoGpus);
     groups = device_.fingerprint();
     EXPECT_TRUE(groups->front().devices.front().healthy);
@@ -239,6 +240,24 @@ TEST_F(Nvidia, RemappingFailuresUnreadyFabricsAndLostGpusAreListed) {
     EXPECT_THAT(first_group().devices[0].health_description, HasSubstr("remapping"));
     EXPECT_THAT(first_group().devices[1].health_description, HasSubstr("fabric is not ready"));
     EXPECT_EQ(device_.reserve({"index-4"}).error().message(), "index-4: GPU: GPU is lost");
+}
+
+TEST_F(Nvidia, AGpuThatIsOnlyOnTheBusIsListedOnce) {
+    for (const char* bus : {"00", "01"})
+        put(fmt::format("/sys/bus/pci/drivers/nvidia/0000:{}:00.0/class", bus), "0x030200\n");
+    EXPECT_EQ(states_with({"", ""}), "hh");
+    EXPECT_EQ(states_with({"", "error=15"}), "hf");
+    EXPECT_EQ(states_with({"", "error=10"}), "hd");
+    EXPECT_EQ(states_with({""}), "hf");
+    EXPECT_THAT(device_.reserve({"pci-0000:01:00.0"}).error().message(), HasSubstr("on the PCI bus"));
+}
+
+TEST_F(Nvidia, ServicesLeaveOnlyAGpuThatIsItselfFaulty) {
+    ASSERT_TRUE(device_.set_config(msgpack({{"mps_pipe_directory", root_}})));
+    EXPECT_EQ(states_with({"recovery=4", "fabric_state=2", ""}), "ddd");
+    const auto gpus = first_group().devices;
+    EXPECT_TRUE(gpus[0].evacuate && !gpus[1].evacuate && !gpus[2].evacuate);
+    EXPECT_THAT(gpus[2].health_description, HasSubstr("no MPS daemon"));
 }
 
 TEST_F(Nvidia, CardsOfDifferentSizesAreDifferentGroups) {

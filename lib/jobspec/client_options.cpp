@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "jobspec/driver_options.h"
 #include "proto/agent/config.pb.h"
@@ -14,6 +15,10 @@ namespace {
 constexpr std::string_view kListOptions[] = {
     "docker.caps.allowlist", "driver.allowlist",     "driver.denylist",      "env.denylist",
     "fingerprint.allowlist", "fingerprint.denylist", "user.checked_drivers", "user.denylist",
+};
+
+constexpr std::string_view kHardwareOptions[] = {
+    "check.interval", "check.program", "check.timeout", "gpu.visible_devices", "rdma.exclude",
 };
 
 std::string current_option_name(const std::string& name) {
@@ -39,6 +44,11 @@ std::string option_problem(const agentconfig::Client& client, const std::string&
     const auto entries = normalized_list(options.at(name));
     if (name == "gpu.visible_devices" && options.at(name) != "index" && options.at(name) != "uuid")
         return fmt::format(R"(expected "index" or "uuid", found {:?})", options.at(name));
+    if (name == "check.program" && !options.at(name).starts_with('/'))
+        return fmt::format("expected an absolute path, found {:?}", options.at(name));
+    if ((name == "check.interval" || name == "check.timeout") &&
+        parse_duration(options.at(name)).value_or(0) < kSecond)
+        return fmt::format("expected a duration of at least 1s, found {:?}", options.at(name));
     if (name.starts_with("docker.tls."))
         return "the docker driver does not use TLS; connect it to a unix socket and remove the option";
     if (!current.ends_with("allowlist") && !current.ends_with("denylist")) return "";
@@ -54,7 +64,7 @@ std::string option_problem(const agentconfig::Client& client, const std::string&
 }  // namespace
 
 bool is_supported_option(const std::string& name) {
-    return is_list_option(name) ||
+    return is_list_option(name) || std::ranges::count(kHardwareOptions, std::string_view(name)) > 0 ||
            std::ranges::count(kDriverOptions, std::string_view(name), &DriverOption::name) > 0;
 }
 

@@ -75,7 +75,13 @@ class NodePort {
     virtual Status update_metadata(const model::NodeMetaRequest& request) = 0;
 
     // Waits for the device's plugin. The servers learn of the change with the next fingerprint.
-    virtual Status clear_device_fault(const std::string& device_id) = 0;
+    // Returns false if the device was missing, and is now forgotten.
+    virtual Result<bool> clear_device_fault(const std::string& device_id) = 0;
+    // Takes the GPUs out of service. Fails with Aborted until nothing uses them, and then stops their
+    // plugins.
+    // `resume` continues only a release that is still under way.
+    virtual Status release_gpus(bool resume) = 0;
+    virtual Status return_gpus() = 0;
     // Probes a host volume, and records its current file system as the right one.
     virtual Status accept_volume(const std::string& volume) = 0;
 

@@ -140,6 +140,7 @@ void to_proto(const std::vector<DeviceGroup>& in, devicepb::FingerprintResponse*
             each->set_link_group(device.link_group);
             each->mutable_links()->insert(device.links.begin(), device.links.end());
             each->set_draining(device.draining);
+            each->set_evacuate(device.evacuate);
             each->set_health_description(device.health_description);
             if (!device.pci_bus_id.empty()) each->mutable_hw_locality()->set_pci_bus_id(device.pci_bus_id);
         }
@@ -164,7 +165,8 @@ std::vector<DeviceGroup> from_proto(const devicepb::FingerprintResponse& in) {
                                   .pci_bus_id = device.hw_locality().pci_bus_id(),
                                   .link_group = device.link_group(),
                                   .links = {device.links().begin(), device.links().end()},
-                                  .draining = device.draining()});
+                                  .draining = device.draining(),
+                                  .evacuate = device.evacuate()});
     }
     return out;
 }

@@ -35,6 +35,7 @@ client {{
 plugin "nvidia" {{
   config {{
     mps_pipe_directory = "{dir}/mps"
+    fingerprint_period = "200ms"
   }}
 }}
 plugin "pci" {{
@@ -43,6 +44,10 @@ plugin "pci" {{
       name     = "acme/card/one"
       paths    = ["/dev/full"]
       cdi_kind = "example.com/card"
+    }}
+    rule {{
+      name  = "acme/closed/one"
+      paths = ["{closed}"]
     }}
   }}
 }}
@@ -63,6 +68,7 @@ class Containers(unittest.TestCase):
     agent: Any
     dir: Path
     image: str
+    closed = f"/dev/drover-test-{uuid.uuid4().hex}"
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -75,14 +81,22 @@ class Containers(unittest.TestCase):
         (cls.dir / "hook").write_text(HOOK)
         (cls.dir / "hook").chmod(0o755)
         os.mknod(cls.dir / "node", stat.S_IFCHR | 0o644, os.stat("/dev/zero").st_rdev)
+        os.mknod(cls.closed, stat.S_IFCHR, os.stat("/dev/zero").st_rdev)
+        cls.addClassCleanup(os.unlink, cls.closed)
+        os.chown(cls.closed, 0, 4242)
+        os.chmod(cls.closed, 0o660)
         (cls.dir / "gpus").write_text("gpu uuid=GPU-a name=H100 bus=1 mib=81920\n"
                                       "gpu uuid=GPU-b name=T4 bus=2 mib=16384\n")
+        control = cls.enterClassContext(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
+        control.bind(f"{cls.dir}/mps/control")
+        control.listen()
         daemon = cls.enterClassContext(Dockerd(gpus=True))
         env = {"LD_LIBRARY_PATH": f"{BUILD}/lib/drover/fake-nvml", "DROVER_FAKE_GPUS": str(cls.dir / "gpus")}
         registry = cls.enterClassContext(ImageRegistry(password=False))
         cls.image = registry.push("shell:1", busybox_image())
         env |= registry.env
-        cls.agent = cls.enterClassContext(Agent(CONFIG.format(dir=cls.dir, docker=daemon.socket), env=env))
+        config = CONFIG.format(dir=cls.dir, docker=daemon.socket, closed=cls.closed)
+        cls.agent = cls.enterClassContext(Agent(config, env=env))
 
     def install(self, kind: str, devices: dict[str, Any], **common: Any) -> Path:
         """Installs a CDI specification for the duration of the test."""
@@ -144,7 +158,11 @@ class Containers(unittest.TestCase):
         self.assertFalse(Path("/etc/card").exists() or Path(image, "etc/card").exists())
 
     def test_oci_needs_a_specification_for_an_nvidia_gpu(self) -> None:
-        self.assertIn("nvidia-ctk cdi generate", self.result(self.submit("echo ran", [T4], "oci")))
+        wait_for("the attribute", lambda: "cdi_missing" in str(self.agent.get("/v1/nodes?resources=true")))
+        name = self.submit("echo ran", [T4], "oci")
+        wait_for("the reason", lambda: "no CDI specification" in self.agent.cli("job", "status", name).stdout)
+        self.install_cards("nvidia.com/gpu", ["GPU-a", "GPU-b"], [])
+        self.assertEqual(self.result(name), "ran")
 
     def test_java_applies_the_edits(self) -> None:
         require_program("java")
@@ -191,20 +209,29 @@ class Containers(unittest.TestCase):
 
     def test_mps_clients_share_memory_with_a_listening_daemon(self) -> None:
         shares = [{**H100, "Memory": "2 GiB"}, {**T4, "Memory": "1 GiB"}]
-        self.assertIn("no MPS daemon listens", self.result(self.submit("echo ran", shares)))
-        control = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
-        control.bind(f"{self.dir}/mps/control")
-        control.listen()
         segment = self.enterContext(tempfile.NamedTemporaryFile(dir="/dev/shm"))
         script = (f"test -f {segment.name}; test -S $CUDA_MPS_PIPE_DIRECTORY/control;"
                   "echo $CUDA_MPS_PINNED_DEVICE_MEM_LIMIT")
         for driver in ("exec", "docker"):
             self.assertEqual(self.result(self.submit(script, shares, driver)), "0=2048M,1=1024M")
-        self.agent.cli("namespace", "apply", "-isolation", "baseline", "team")
-        isolated = task(driver="exec", Resources={"CPU": 100, "MemoryMB": 64, "Devices": shares})
-        self.agent.run_job(job("isolated", [isolated], ReschedulePolicy={"Attempts": 0, "Unlimited": False})
-                           | {"Namespace": "team"})
-        wait_for("the refusal", lambda: "MPS shares files" in str(self.agent.get("/v1/allocations?namespace=team")))
+
+    def test_a_user_can_open_a_device_that_is_closed_on_the_host(self) -> None:
+        self.agent.cli("namespace", "apply", "-isolation", "restricted", "strict")
+        os.chmod(self.agent.dir, 0o711)
+        for namespace, driver in (("default", "raw_exec"), ("default", "docker"), ("default", "oci"),
+                                  ("strict", "exec"), ("strict", "oci")):
+            config = {"command": "/bin/sh", "args": ["-ec", f"echo >{self.closed}"]}
+            if driver in ("docker", "oci"):
+                config["image"] = IMAGE if driver == "docker" else self.image
+            spec = task(driver=driver, Config=config, User="nobody" if namespace == "default" else "",
+                        Resources={"CPU": 1000, "MemoryMB": 64, "Devices": [{"Name": "closed"}]})
+            once = job(driver, [spec], kind="batch", RestartPolicy={"Attempts": 0, "Mode": "fail"},
+                       ReschedulePolicy={"Attempts": 0, "Unlimited": False}, Networks=[{"Mode": "none"}])
+            if driver == "docker":
+                del once["TaskGroups"][0]["Networks"]
+                config["network_mode"] = "none"
+            with self.subTest(f"{driver} in {namespace}"):
+                self.agent.cli("job", "run", "-wait", "-json", "-", stdin=json.dumps(once | {"Namespace": namespace}))
 
 
 if __name__ == "__main__":

@@ -20,9 +20,9 @@ AT_ONCE = {"Attempts": 2, "Interval": 3600 * 10**9, "Delay": 5 * 10**9, "DelayFu
 class Machines(unittest.TestCase):
     real = False
 
-    def machine(self, plugin: str = "", **options: Any) -> Any:
+    def machine(self, plugin: str = "", config: str = "", **options: Any) -> Any:
         block = f'plugin "nvidia" {{\n config {{\n fingerprint_period = "200ms"\n {plugin}\n }}\n}}'
-        agent = Agent(block, **options)
+        agent = Agent(f"{block}\n{config}", **options)
         self.addCleanup(agent.destroy)
         if not self.real:
             agent.env.update(LD_LIBRARY_PATH=os.path.join(BUILD, "lib", "drover", "fake-nvml"),
@@ -149,6 +149,7 @@ class EightH200(Machines):
             events = {event["Type"]: event["DisplayMessage"] for event in failed["TaskStates"]["t"]["Events"]}
             self.assertIn(f"[{lost}]: {why}", events["Device Failed"])
             self.assertNotEqual(self.logs(agent, agent.wait_running(name, 1)[0]).split()[0], lost)
+            self.assertFalse(agent.get("/v1/allocation/" + failed["ID"]).get("FollowupEvalID"), "it was delayed")
         self.assertIn("unhealthy: the driver has reported Xid 79", agent.cli("node", "status", "-self").stdout)
 
     def test_a_driver_upgrade_spares_tasks_and_a_missing_gpu_is_remembered(self) -> None:
@@ -166,7 +167,7 @@ class EightH200(Machines):
         agent.start()
         wait_for("the inventory", lambda: "GPU-0" not in health() and "GPU-5" in health(), every=0.2)
         self.assertRegex(agent.cli("node", "gpus").stdout, r"NVIDIA H200 +5 +0 +1 +0\n")
-        agent.cli("node", "device", "clear", "GPU-5")
+        self.assertIn("is no longer expected", agent.cli("node", "device", "clear", "GPU-5").stdout)
         wait_for("the node", lambda: "GPU-5" not in str(agent.get(agent.node + "/devices")))
 
     def test_a_sweep_avoids_only_a_node_that_fails_alone(self) -> None:
@@ -205,9 +206,9 @@ class EightH200(Machines):
 
         def unhealthy() -> list[str]:
             return [use["Device"]["ID"] for use in agent.get(agent.node + "/devices") if not use["Device"]["Healthy"]]
-        self.submit(agent, "work", Name="nvidia/gpu/NVIDIA H200")
+        self.submit(agent, "work", Name="nvidia/gpu/NVIDIA H200", Count=6)  # it has nowhere to move
         alloc, = agent.wait_running("work", 1)
-        gpu = self.logs(agent, alloc).split()[0]
+        gpu = "GPU-0"
         self.change(agent, f"uuid={gpu} ", f"uuid={gpu} xid=74 ")
         wait_for("the fault", lambda: unhealthy() == [gpu])
         agent.kill9()
@@ -218,7 +219,8 @@ class EightH200(Machines):
         wait_for("the fault again", lambda: unhealthy() == [gpu, *partitions])
         for device, error in (("MIG-7-0", "400.*still unhealthy: remapping"), ("GPU-9", "404.*has no device")):
             self.assertRegex(agent.cli("node", "device", "clear", device, ok=False).stderr, error)
-        agent.cli("node", "device", "clear", "-node-id", alloc["NodeID"][:8], gpu)
+        cleared = agent.cli("node", "device", "clear", "-node-id", alloc["NodeID"][:8], gpu)
+        self.assertEqual(cleared.stdout, 'Device "GPU-0" is healthy\n')
         wait_for("a healthy GPU", lambda: unhealthy() == partitions)
         self.assertEqual([each["ClientStatus"] for each in agent.allocs("work")], ["running"])
 

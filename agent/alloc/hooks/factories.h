@@ -12,6 +12,8 @@
 namespace drover::agent {
 
 class AllocNetworks;
+class GpuMonitor;
+class NodeCheck;
 class Tokens;
 struct Csi;
 struct NodeServices;
@@ -39,6 +41,8 @@ struct GroupServiceDeps {
 };
 
 std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control, const HandoverDeps& deps);
+std::shared_ptr<LifecycleHook> make_node_check_hook(AllocControl& control, GpuMonitor* gpus,
+                                                    NodeCheck* check);
 std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control, Csi& csi);
 std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control, const NetworkDeps& deps);
 std::shared_ptr<LifecycleHook> make_transparent_hook(AllocControl& control, AllocNetworks& networks,

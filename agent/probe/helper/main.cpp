@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //   drover-probe volume PATH     describes the file system at the path
 //   drover-probe users USER...   describes those of the users that exist
+//   drover-probe gpu LIBRARY FILE...   see gpu.h
 #include <unistd.h>
 
 #include <cstdio>
 #include <span>
 
 #include "agent/probe/accounts_json.h"
+#include "agent/probe/helper/gpu.h"
 #include "agent/probe/helper/volume.h"
 #include "base/files.h"
 #include "drover/users.h"
@@ -27,8 +29,13 @@ nlohmann::json inspect_users(std::span<char*> users) {
 int main(int argc, char** argv) try {
     using namespace drover;
     const std::string_view command = argc > 2 ? argv[1] : "";
+    if (command == "gpu") {
+        const auto tried = agent::try_gpu(argv[2], {argv + 3, argv + argc});
+        std::puts(tried ? tried->c_str() : tried.error().message().c_str());
+        return tried ? 0 : 1;
+    }
     if (command != "volume" && command != "users") {
-        std::fputs("usage: drover-probe volume PATH | users USER...\n", stderr);
+        std::fputs("usage: drover-probe volume PATH | users USER... | gpu LIBRARY FILE...\n", stderr);
         return 2;
     }
     const auto result =

@@ -59,8 +59,7 @@ class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_f
             const auto fault = watching_ ? device_fault_(devices) : "";
             if (fault.empty()) continue;
             watching_ = false;
-            const auto event = events::device_failed(unix_now(), fault);
-            control_.fail(batch_ ? events::as_interruption(event) : event);
+            control_.fail(events::as_device_fault(events::device_failed(unix_now(), fault), batch_));
         }
         if (checked_ && (!watching_ || mono_now() >= check_until_ns_)) std::exchange(checked_, nullptr)({});
         if (watching_) poll_later();

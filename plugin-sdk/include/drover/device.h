@@ -36,6 +36,7 @@ struct Device {
     // The number of direct links to each peer, by device ID. Empty if a switch connects the whole link group.
     std::map<std::string, uint32_t> links = {};
     bool draining = false;  // if unhealthy: the device gets no new tasks, but running ones may finish
+    bool evacuate = false;  // if draining: services, which never finish, move to other devices
     friend bool operator==(const Device&, const Device&) = default;
 };
 

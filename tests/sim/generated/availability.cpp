@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "model/gangs.h"
+#include "model/node_faults.h"
 
 namespace drover::server::sim::generated {
 
@@ -133,6 +134,20 @@ void check_restored_services(Ledger& ledger, const State& before, const State& s
     }
 }
 
+bool serves_on_gpu(const AllocRecord& record, const std::string& gpu) {
+    const auto& tasks = record.alloc->allocated_resources().tasks();
+    return record.job->type() == model::kJobTypeService && tasks.contains("main") &&
+           std::ranges::any_of(tasks.at("main").devices(), [&](const auto& given) {
+               return std::ranges::count(given.device_ids(), gpu) > 0;
+           });
+}
+
+bool is_on_evacuated_gpu(const State& state, const AllocRecord& record) {
+    const auto node = state.node(record.brief.node_id);
+    return node && node->attributes().contains(model::kEvacuatedDevices) &&
+           serves_on_gpu(record, node->attributes().at(model::kEvacuatedDevices));
+}
+
 void check_availability(Ledger& ledger, const State& state, const AllocRecord* before,
                         const AllocRecord& after) {
     const auto job = state.job("default", after.brief.job_id);
@@ -161,6 +176,11 @@ void check_availability(Ledger& ledger, const State& state, const AllocRecord* b
         after.alloc->desired_transition().migrate() && !attempt.stopped_by_hand && node &&
         node->has_drain_strategy() && job->job_modify_index() < after.brief.modify_index)
         check_voluntary_stop(ledger, *job, attempt, node->drain_strategy().started_at(),
+                             drain_decided_at(state, *before, after));
+    else if (after.alloc->desired_transition().migrate() && !attempt.stopped_by_hand &&
+             is_on_evacuated_gpu(state, after) && node_ready(*node) &&
+             job->job_modify_index() < after.brief.modify_index)
+        check_voluntary_stop(ledger, *job, attempt, node->status_updated_at() * kSecond,
                              drain_decided_at(state, *before, after));
 }
 

@@ -15,4 +15,8 @@ void check_restored_services(Ledger& ledger, const State& before, const State& s
 void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attempt, int64_t began,
                           int64_t now);
 
+bool serves_on_gpu(const AllocRecord& record, const std::string& gpu);
+// Returns true for a service allocation whose GPU its node asks it to leave.
+bool is_on_evacuated_gpu(const State& state, const AllocRecord& record);
+
 }  // namespace drover::server::sim::generated

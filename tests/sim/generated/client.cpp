@@ -27,7 +27,9 @@ void Client::start_process(Attempt& attempt, const std::string& task, const std:
     auto& process = ledger.start(attempt, task, task_id);
     const int64_t index =
         model::runs_on_every_node(attempt.alloc->job().type()) ? node_.name().back() - '0' : attempt.index;
-    if (task_setting(attempt, process, "BROKEN") != 0) return exit_process(attempt, process, 2 * kSecond, 1);
+    if (task_setting(attempt, process, "BROKEN") != 0 ||
+        (fails_batch_tasks && task == "main" && attempt.alloc->job().type() == model::kJobTypeBatch))
+        return exit_process(attempt, process, 2 * kSecond, 1);
     if (const int64_t seconds = task_setting(attempt, process, "RUNS"))
         exit_process(attempt, process,
                      (seconds + index * task_setting(attempt, process, "STAGGER")) * kSecond,
@@ -129,6 +131,22 @@ void Client::advance_shutdown(int seconds) {
 bool Client::set_partitioned(bool partitioned) {
     if (partitioned) mark_fault();
     return std::exchange(partitioned_, partitioned) != partitioned;
+}
+
+bool Client::change_hardware(std::string_view verb) {
+    if (verb == "break-node") return !std::exchange(fails_batch_tasks, true);
+    auto& attributes = *node_.mutable_attributes();
+    auto& gpu = *node_.mutable_node_resources()->mutable_devices(0)->mutable_instances(0);
+    const size_t before = attributes.size();
+    if (verb == "fail-check") attributes[model::kNodeCheckFailure] = "exit code 1";
+    if (verb == "evacuate-gpu") attributes[model::kEvacuatedDevices] = gpu.id();
+    if (verb == "repair-hardware") {
+        fails_batch_tasks = false;
+        for (const char* name : {model::kNodeCheckFailure, model::kEvacuatedDevices}) attributes.erase(name);
+    }
+    gpu.set_healthy(!attributes.contains(model::kEvacuatedDevices));
+    if (attributes.size() != before && agent_runs_) update_node();
+    return attributes.size() != before;
 }
 
 bool Client::set_volume_hung(bool hung) {

@@ -4,6 +4,7 @@
 #pragma once
 #include "agent/alloc/alloc_spec.h"
 #include "agent/alloc/start_gate.h"
+#include "model/node_faults.h"
 #include "model/volumes.h"
 #include "simulator/servers.h"
 #include "tests/sim/generated/ledger.h"
@@ -75,6 +76,7 @@ class Client {
     bool shut_down();
     bool set_partitioned(bool partitioned);
     bool set_volume_hung(bool hung);
+    bool change_hardware(std::string_view verb);
 
     const model::Node& node() const { return node_; }
     bool is_healthy() const { return agent_runs_ && !partitioned_ && !shutting_down_; }
@@ -103,6 +105,7 @@ class Client {
     std::map<std::string, std::shared_ptr<Runner>> runners;
     std::map<std::string, StoredAlloc> store;
     std::string volume_id;
+    bool fails_batch_tasks = false;
 
  private:
     using AllocList = std::map<std::string, uint64_t>;

@@ -49,6 +49,7 @@ void Cluster::add_client(const Step& settings) {
     auto& memory = (*node.mutable_node_resources()->mutable_devices(0)->mutable_attributes())["memory"];
     memory.set_int_(16384);
     memory.set_unit("MiB");
+    node.mutable_node_resources()->mutable_devices(0)->mutable_sharing()->set_memory_mb(memory.int_());
     node.mutable_attributes()->insert({{"drover.feature_level", std::to_string(model::kFeatureLevel)},
                                        {"os.signals", "SIGUSR1"},
                                        {"plugins.host_volume.mkdir.version", "1"}});

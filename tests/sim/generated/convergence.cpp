@@ -105,7 +105,7 @@ std::vector<JobPtr> all_jobs(const Cluster& cluster) {
 void repair(Cluster& cluster, User& user) {
     user.perform({"revive-servers"});
     for (size_t node = 0; node < cluster.clients.size(); ++node)
-        for (const char* verb : {"reconnect", "boot", "undrain", "repair-volume"})
+        for (const char* verb : {"reconnect", "boot", "undrain", "repair-volume", "repair-hardware"})
             user.perform({verb, {{"node", std::to_string(node)}}});
     for (const auto& job : all_jobs(cluster)) {
         user.perform({"resume-task", {{"job", job->id()}}});

@@ -97,6 +97,9 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"kill-agent node", "boot node"},
     {"hang-volume node", "stop-alloc|restart-alloc|crash-task job", "repair-volume node"},
     {"hang-volume node", "edit job priority=60 tasks?", "repair-volume node"},
+    {"evacuate-gpu node", "wait s=20|60", "repair-hardware node"},
+    {"fail-check node", "stop-alloc|crash-task job", "repair-hardware node"},
+    {"break-node node", "wait s=20|60", "repair-hardware node"},
     {"power-off node", "purge-node node", "boot node"},
     {"gc"},
     {"power-off|partition node", "wait s=40", "gc", "boot node"},
@@ -123,9 +126,11 @@ class Generator {
         for (const size_t count = 2 + pick(5); operations_.size() < count;)
             if (const auto& steps = kOperations[pick(kOperations.size())]; suits(steps.back()))
                 operations_.push_back(steps);
-        if (std::ranges::any_of(operations_,
-                                [](const auto& steps) { return steps[0] == "hang-volume node"; }))
-            features_.push_back({"sbSB", "volume", "groups"});
+        for (const auto& steps : operations_) {
+            if (steps[0] == "hang-volume node") features_.push_back({"sbSB", "volume", "groups"});
+            if (steps[0] == "evacuate-gpu node") features_.push_back({"sb", "gpus=1 gpu-share=5|8"});
+            if (steps[0] == "break-node node") features_.push_back({"b", "reschedules=2"});
+        }
         if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());
         if (!crowded_) return;
         features_.push_back({"sbSB", "priority=20|50|80"});

@@ -63,7 +63,7 @@ void Observer::observe_allocs(const State& state) {
     auto& ledger = cluster_.ledger;
     state.allocs.each([&](std::string_view id, const AllocPtr& record) {
         const auto before = last_ ? last_->alloc(id) : nullptr;
-        if (before == record) return;
+        if (before == record && !is_on_evacuated_gpu(state, *record)) return;
         const auto& alloc = *record->alloc;
         auto& attempt = ledger.attempt(alloc, *record->job);
         const auto& status = alloc.client_status();
@@ -75,6 +75,7 @@ void Observer::observe_allocs(const State& state) {
         const auto node = state.node(alloc.node_id());
         const bool drained = alloc.desired_transition().migrate() || (node && node->has_drain_strategy());
         attempt.stop_allowed |= (drained && !before) || alloc.desired_status() == model::kAllocDesiredEvict;
+        attempt.stop_allowed |= is_on_evacuated_gpu(state, *record);
         if (record->brief.client_terminal && status != model::kAllocClientLost && attempt.reported_at == 0)
             attempt.reported_at = alloc.modify_time();
         if (!before || before->brief.client_status != status ||
@@ -84,10 +85,13 @@ void Observer::observe_allocs(const State& state) {
                                     alloc.desired_status(), alloc.desired_description()));
         if (const auto eval = state.eval(alloc.eval_id()); !before && node && eval &&
                                                            eval->create_index() > node->modify_index() &&
-                                                           alloc.create_index() > eval->create_index())
+                                                           alloc.create_index() > eval->create_index()) {
+            ledger.check("nothing is placed while a check fails",
+                         !node->attributes().contains(model::kNodeCheckFailure), describe(attempt));
             for (const auto& [block, volume] : alloc.volumes())
                 ledger.check("nothing is placed on an unavailable volume",
                              model::volume_fault(*node, volume.id()).empty(), describe(attempt));
+        }
         if (!before && last_) check_priority(state, *record);
         check_availability(ledger, state, before.get(), *record);
     });

@@ -287,7 +287,8 @@ bool User::change_alloc(const Step& step) {
         auto event = agent::events::driver_message(cluster_.world.unix_now(), "a device failed");
         event.set_fails_task(true);
         attempt.repeat_allowed = true;
-        runner->input("main", agent::task_event::Kill{{agent::events::as_interruption(event)}});
+        runner->input("main", agent::task_event::Kill{{agent::events::as_device_fault(
+                                  event, model::runs_to_completion(attempt.alloc->job().type()))}});
     }
     if (step.verb != "restart-alloc") return true;
     attempt.repeat_allowed = true;
@@ -305,6 +306,12 @@ bool User::change_node(const Step& step) {
     if (step.verb == "partition" || step.verb == "reconnect")
         return client.set_partitioned(step.verb == "partition");
     if (step.verb.ends_with("-volume")) return client.set_volume_hung(step.verb == "hang-volume");
+    if (step.verb == "evacuate-gpu")
+        for (auto& [id, attempt] : ledger_.attempts)
+            if (const auto record = cluster_.state()->alloc(id); record && attempt.node == node.name())
+                attempt.stop_allowed |= serves_on_gpu(*record, "gpu-0");
+    for (const char* verb : {"break-node", "fail-check", "evacuate-gpu", "repair-hardware"})
+        if (step.verb == verb) return client.change_hardware(verb);
     if (step.verb == "power-off") return client.power_off();
     if (step.verb == "shut-down") return client.shut_down();
     if (step.verb == "kill-agent") return client.kill_agent();
