@@ -27,11 +27,8 @@ bool is_unproven(const model::TaskGroup& group, const AllocRecord& record, int64
     if (alloc.deployment_status().canary() && !alloc.deployment_status().healthy()) return true;
     // Any change of the allocation resets min_uptime(), even the report that it has become healthy.
     const auto& verdict = alloc.deployment_status();
-    const auto began_earlier = [&](const auto& task) {
-        return task.second.started_at() < verdict.timestamp();
-    };
     if (verdict.healthy() && (alloc.modify_time() - verdict.timestamp() < kProposalNs ||
-                              std::ranges::all_of(alloc.task_states(), began_earlier)))
+                              now - verdict.timestamp() < settle_time(group)))
         return false;
     return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group);
 }
