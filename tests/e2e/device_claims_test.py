@@ -64,15 +64,17 @@ class Claims(DeviceCase):
         alloc = agent.wait_running("a", 1)[0]["ID"]
         self.assertEqual(self.calls(), ["Prepare d0 default/a/t", "Reserve d0"])
         agent.cli("alloc", "restart", alloc)
-        wait_for("the restart", lambda: agent.allocs("a")[0]["TaskStates"]["t"]["Restarts"] == 1 and
-                 len(self.calls()) == 3)
+        # An agent that dies before the start has to reserve the device again.
+        wait_for("the restart", lambda: sum(
+            event["Type"] == "Started" for event in agent.allocs("a")[0]["TaskStates"]["t"]["Events"]) == 2)
         agent.kill9()
         self.set_state("Release hang")
         agent.start()
         agent.delete("/v1/job/a")
         self.submit("b")
         self.wait_event("b", "Waiting for device mock/gpu/mock[d0] to be released")
-        wait_for("the release", lambda: self.calls()[2:] == ["Reserve d0", "Release d0 default/a/t"])
+        wait_for("the release", lambda: "Release d0 default/a/t" in self.calls())
+        self.assertEqual(self.calls()[2:], ["Reserve d0", "Release d0 default/a/t"])
         self.assertFalse(agent.find_processes(r"sleep 3600"))
 
         self.set_state("Release fail the wipe failed")
