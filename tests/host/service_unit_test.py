@@ -24,7 +24,8 @@ Before=drover.service
 RemainAfterExit=yes
 ExecStop=/bin/sh /root/witness
 """
-WITNESS = f"""echo "<2>left: [$(pgrep -lf 'drover-|sleep 3600')], last line: [$(tail -n 1 {LOG})]" > /dev/kmsg"""
+LEFT = "pgrep -lf 'drover-|sleep 3600' | grep -Ev ' (find|touch)$'"  # the stop commands of drover-tasks.service
+WITNESS = f"""echo "<2>left: [$({LEFT})], last line: [$(tail -n 1 {LOG})]" > /dev/kmsg"""
 
 
 class ServiceUnit(unittest.TestCase):
