@@ -141,6 +141,10 @@ std::string NodeCheck::run_program() const {
                                               .given_up = [this] { return stopping_.load(); }});
     if (stopping_ || (ran && ran->exit_code == 0)) return "";
     const auto describe = [&](size_t size) {
+        if (const auto* partial = ran ? nullptr : ran.error().detail<CommandOutput>();
+            partial && !partial->both().empty())
+            return fmt::format("check.program: {}: {}", ran.error().message(),
+                               end_of_output(partial->both(), size));
         return ran ? fmt::format("{} exited with code {}: {}", program_, ran->exit_code,
                                  end_of_output(ran->both(), size))
                    : "check.program: " + ran.error().message();

@@ -138,7 +138,8 @@ void check_device_group(const sdk::DeviceGroup& group, Report& report) {
         if (!device.healthy)
             report.problem(Severity::Error, "devices",
                            fmt::format("{} {}: {}", name, device.id, device.health_description),
-                           "Look for its errors in `dmesg`, then reset or replace the device.");
+                           "After a driver upgrade, reboot. Otherwise look for its errors in `dmesg`, then "
+                           "reset or replace the device.");
 }
 
 void check_nvidia_setup(const Host& host, const PluginProbe& probe, Report& report) {

@@ -104,7 +104,8 @@ Result<CommandOutput> run_command(const std::vector<std::string>& argv, const Co
         return make_error(Code::Cancelled, "{}: cancelled", argv[0]);
     if (!in_time)
         return make_error(Code::DeadlineExceeded, "{}: timed out after {}", argv[0],
-                          format_duration(options.timeout_ns));
+                          format_duration(options.timeout_ns))
+            .with_detail(std::move(result));  // the output so far
     const int status = reap_command(child.pid);
     result.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     return result;

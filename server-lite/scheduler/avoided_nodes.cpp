@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/avoided_nodes.h"
 
+#include "model/endings.h"
 #include "model/node_faults.h"
 #include "model/status.h"
 
@@ -11,10 +12,21 @@ constexpr int kFailuresToAvoid = 3;
 
 // The create indexes of a job's allocations on one node.
 struct NodeOutcomes {
-    std::vector<uint64_t> failed, succeeded, running;
+    std::vector<uint64_t> failed, succeeded, running;  // running includes those that were interrupted
     uint64_t last_failed = 0;
     uint64_t last_worked = 0;
     int64_t streak = 0;  // the failures after last_worked
+
+    void add(const AllocBrief& brief) {
+        if (brief.end_cause == model::END_FAILED)
+            failed.push_back(brief.create_index);
+        else if (brief.client_status == model::kAllocClientComplete && !brief.server_terminal)
+            succeeded.push_back(brief.create_index);
+        else if (brief.client_status == model::kAllocClientRunning ||
+                 brief.client_status == model::kAllocClientUnknown ||
+                 model::is_interruption(brief.stop_reason))
+            running.push_back(brief.create_index);
+    }
 
     // A running allocation has worked once it has outlived one that was placed no earlier.
     void summarize() {
@@ -25,6 +37,23 @@ struct NodeOutcomes {
         streak = std::ranges::count_if(failed, [this](uint64_t index) { return index > last_worked; });
     }
 };
+
+// Successes on a node's other GPUs must not hide one on which every attempt fails.
+int64_t longest_gpu_streak(const std::vector<const AllocRecord*>& allocs) {
+    std::map<std::string, NodeOutcomes> gpus;
+    for (const auto* record : allocs) {
+        const auto alloc = record->alloc.without(kAllocMetrics | kAllocTasks);
+        for (const auto& [name, task] : alloc.allocated_resources().tasks())
+            for (const auto& given : task.devices())
+                for (const auto& id : given.device_ids()) gpus[id].add(record->brief);
+    }
+    int64_t longest = 0;
+    for (auto& [id, outcomes] : gpus) {
+        outcomes.summarize();
+        longest = std::max(longest, outcomes.streak);
+    }
+    return longest;
+}
 
 // Where the job has worked before, the failures may be its own. Such a node gets another try, at intervals
 // that grow with its streak.
@@ -52,26 +81,23 @@ std::vector<NodePtr> avoided_nodes(const State& state, const model::Job& job,
     if (!has_interchangeable_allocations(job) || std::ranges::count_if(allocs, has_failed) < kFailuresToAvoid)
         return {};
     std::unordered_map<std::string_view, NodeOutcomes> nodes;
+    std::unordered_map<std::string_view, std::vector<const AllocRecord*>> by_node;
+    const bool has_devices = std::ranges::any_of(
+        job.task_groups(0).tasks(), [](const auto& task) { return !task.resources().devices().empty(); });
     for (const auto& record : allocs) {
         if (record->job->version() != job.version() || record->job->create_index() != job.create_index())
             continue;
-        const auto& brief = record->brief;
-        auto& outcomes = nodes[brief.node_id];
-        if (has_failed(record))
-            outcomes.failed.push_back(brief.create_index);
-        else if (brief.client_status == model::kAllocClientRunning)
-            outcomes.running.push_back(brief.create_index);
-        else if (brief.client_status == model::kAllocClientComplete && !brief.server_terminal)
-            outcomes.succeeded.push_back(brief.create_index);
+        nodes[record->brief.node_id].add(record->brief);
+        if (has_devices) by_node[record->brief.node_id].push_back(record.get());
     }
-    std::vector<uint64_t> successes;  // on the nodes that remain available
+    std::vector<uint64_t> successes;  // on the other nodes
     uint64_t first_running = UINT64_MAX;
     for (auto& [id, outcomes] : nodes) {
         outcomes.summarize();
-        const auto node = state.node(id);
-        if (!node || !node_ready(*node) || outcomes.streak >= kFailuresToAvoid ||
-            node->attributes().contains(model::kNodeCheckFailure))
-            continue;
+        if (outcomes.failed.size() >= kFailuresToAvoid)
+            outcomes.streak = std::max(outcomes.streak, longest_gpu_streak(by_node[id]));
+        // A good node that is drained or down still shows that the job works, so the job waits for it.
+        if (!state.node(id) || outcomes.streak >= kFailuresToAvoid) continue;
         successes.insert(successes.end(), outcomes.succeeded.begin(), outcomes.succeeded.end());
         for (const uint64_t index : outcomes.running) first_running = std::min(first_running, index);
     }

@@ -10,8 +10,8 @@ inline constexpr const char* kNodeCheckFails = "node check failing";
 
 inline constexpr char kNodeAvoided[] = "the job keeps failing on the node";
 
-// Returns the nodes where at least three of `allocs` have failed and none works, while one works on another
-// node that is ready. Only the job's current version counts. Jobs that may need a particular node avoid none.
+// Returns the nodes where three of `allocs` have failed in a row, or on one device, while one has worked on
+// another node. Only the job's current version counts. Jobs that may need a particular node avoid none.
 std::vector<NodePtr> avoided_nodes(const State& state, const model::Job& job,
                                    const std::vector<AllocPtr>& allocs);
 

@@ -132,6 +132,18 @@ class Health(Machines):
         good.wait_status("sweep", "complete", 16)
         good.wait_status("sweep", "failed", 4)
 
+    def test_a_sweep_leaves_a_node_with_one_broken_gpu_even_if_the_good_node_is_closed(self) -> None:
+        good = self.machine()
+        bad = self.machine(server=False, servers=[f"127.0.0.1:{good.rpc}"])
+        script = (f"test /v1/node/${{node.unique.id}} = {bad.node} || exec sleep 600;"
+                  "test $CUDA_VISIBLE_DEVICES != GPU-0 && sleep 2")
+        good.run_job(job("sweep", [gpu_task(script)], "batch", 200, RestartPolicy={"Attempts": 0, "Mode": "fail"},
+                         ReschedulePolicy={"Attempts": 0}))
+        wait_for("the placement", lambda: good.allocs("sweep"))
+        good.cli("node", "eligibility", "-disable", "-self")
+        wait_for("the problem", lambda: "node-avoided" in health(good))
+        self.assertEqual(good.get("/v1/run/sweep")["Counts"]["failed"], 3)
+
     def test_a_batch_task_that_cannot_restart_on_its_gpu_uses_no_attempt(self) -> None:
         agent = self.machine()
         agent.run_job(job("train", [gpu_task("echo $CUDA_VISIBLE_DEVICES; exec sleep 600")], "batch",
