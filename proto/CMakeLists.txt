@@ -54,6 +54,7 @@ drover_protos(TARGET drover_proto_core
     proto/model/queue.proto
     proto/model/resources.proto
     proto/model/service.proto
+    proto/model/run_usage.proto
     proto/model/shortage.proto
     proto/model/value.proto
     proto/model/variable.proto

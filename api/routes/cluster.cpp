@@ -205,7 +205,16 @@ constexpr Route kClusterRoutes[] = {
     {"PUT", "/v1/operator/scheduler/configuration", set_scheduler_config},
     {"GET", "/v1/operator/upgrade-check/vault-workload-identity", check_vault_identities},
     {"GET", "/v1/queue", batch_queue},
-    {"GET", "/v1/runs", rpc<cluster::RunListRequest>("Runs.List").param("mine").returns("runs")},
+    {"GET", "/v1/runs",
+     rpc<cluster::RunListRequest>("Runs.List")
+         .param("mine")
+         .param("unfinished")
+         .param("numbers")
+         .param("names")
+         .param("submitters")
+         .param("ended_after")
+         .param("indexes")
+         .returns("runs")},
     {"GET", "/v1/run/**",
      rpc<cluster::RunGetRequest>("Runs.Get")
          .path("job_id")

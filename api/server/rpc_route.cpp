@@ -51,9 +51,11 @@ Status RpcRoute::validate(std::string_view pattern) const {
     for (const auto& part : split(pattern, '/')) wildcards += part.starts_with('*');
     for (const auto& input : std::span(inputs_.data(), input_count_)) {
         const auto* field = request.FindFieldByName(input.field);
-        const bool valid = field && !field->is_repeated() &&
-                           (field->type() == FieldDescriptor::TYPE_STRING ||
-                            (field->type() == FieldDescriptor::TYPE_BOOL && input.parameter));
+        const bool valid =
+            field && !field->is_repeated() &&
+            (field->type() == FieldDescriptor::TYPE_STRING ||
+             ((field->type() == FieldDescriptor::TYPE_BOOL || field->type() == FieldDescriptor::TYPE_INT64) &&
+              input.parameter));
         if (!valid) return invalid("request field", input.field);
         if (!input.parameter) --wildcards;
     }
@@ -76,6 +78,14 @@ bool RpcRoute::read_inputs(const ExchangePtr& exchange, Message& request) const 
             reflection.SetString(&request, field, exchange->args[wildcard++]);
         } else if (field->type() == FieldDescriptor::TYPE_STRING) {
             reflection.SetString(&request, field, exchange->request.param_or(input.parameter, ""));
+        } else if (field->type() == FieldDescriptor::TYPE_INT64) {
+            const auto text = exchange->request.param_or(input.parameter, "0");
+            const auto number = parse_int(text);
+            if (!number)
+                return exchange->fail(400,
+                                      fmt::format("{} is {:?}, expected an integer", input.parameter, text)),
+                       false;
+            reflection.SetInt64(&request, field, *number);
         } else {
             bool value = false;
             if (!read_flag(exchange, input.parameter, value)) return false;

@@ -32,7 +32,7 @@ class RpcRoute {
     constexpr RpcRoute body() const { return with(&RpcRoute::reads_body_, true); }
     // Copies the path's next wildcard to a string field.
     constexpr RpcRoute path(const char* field) const { return with_input({nullptr, field}); }
-    // Copies a query parameter to a string or bool field, by default the one with the same name.
+    // Copies a query parameter to a string, int64 or bool field, by default the one with the same name.
     constexpr RpcRoute param(const char* name, const char* field = nullptr) const {
         return with_input({name, field ? field : name});
     }
@@ -68,7 +68,7 @@ class RpcRoute {
 
     const char* method_;
     Prototype request_;
-    std::array<Input, 4> inputs_{};
+    std::array<Input, 8> inputs_{};
     size_t input_count_ = 0;
     const char* output_ = nullptr;
     const char* not_found_ = nullptr;

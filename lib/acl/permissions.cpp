@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/glob.h"
+#include "model/private_environment.h"
 #include "proto/model/access.pb.h"
 
 namespace drover::acl {
@@ -119,6 +120,7 @@ bool Permissions::may_see_namespace(std::string_view name) const {
 }
 
 bool Permissions::may_use_variable(CapabilitySet wanted, std::string_view ns, std::string_view path) const {
+    if (model::is_private_environment_path(path)) return false;
     if (management_) return true;
     const VariableName full(ns, path);
     const auto name = full.text();

@@ -17,6 +17,7 @@ drover_room(NAME base LIBS drover_fmt
     json_shape.cpp
     launch.cpp
     log.cpp
+    number_list.cpp
     process_exit.cpp
     result.cpp
     rotating_file.cpp

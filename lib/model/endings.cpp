@@ -23,6 +23,7 @@ constexpr std::pair<StopReason, std::string_view> kStopDescriptions[] = {
     {STOP_NODE_TAINTED, "alloc not needed as node is tainted"},
     {STOP_INDEX_CANCELLED, "alloc was stopped because its index was cancelled"},
     {STOP_INDEX_FINISHED, "alloc not needed because another allocation finished its index"},
+    {STOP_REQUEUED, "alloc was requeued on request"},
     {STOP_GANG_RESTARTED, "alloc is being restarted with its gang"},
     {STOP_GANG_REQUEUED, "alloc was requeued because its gang is incomplete"},
     {STOP_GANG_FAILED, "alloc was stopped because its gang failed"},
@@ -107,7 +108,7 @@ bool ended_since_snapshot(StopReason reason) {
 
 bool is_interruption(StopReason reason) {
     for (const auto one : {STOP_MIGRATING, STOP_NODE_LOST, STOP_NODE_TAINTED, STOP_PREEMPTED,
-                           STOP_QUOTA_RECLAIMED, STOP_GANG_RESTARTED, STOP_GANG_REQUEUED})
+                           STOP_QUOTA_RECLAIMED, STOP_GANG_RESTARTED, STOP_GANG_REQUEUED, STOP_REQUEUED})
         if (reason == one) return true;
     return ended_since_snapshot(reason);
 }
@@ -133,7 +134,9 @@ EndCause end_cause(const Allocation& alloc) {
 }
 
 EndCause reported_end_cause(const Allocation& report, StopReason reason) {
-    return translate_end_cause(report, reason, EventRules::Current);
+    const auto cause = translate_end_cause(report, reason, EventRules::Current);
+    // A task that has requeued itself may exit before its client hears of that.
+    return cause != END_NONE && reason == STOP_REQUEUED ? END_STOPPED : cause;
 }
 
 bool ended_by_itself(const Allocation& alloc) {

@@ -19,6 +19,7 @@ std::string describe_interruption(const Alloc& alloc) {
     if (alloc.desired_status() == kAllocDesiredEvict)
         return stop_reason(alloc) == STOP_QUOTA_RECLAIMED ? "another namespace reclaimed its guaranteed quota"
                                                           : "a job of higher priority needed its resources";
+    if (stop_reason(alloc) == STOP_REQUEUED) return "that was requested";
     // A node that returns reports its lost allocations as complete.
     if (alloc.client_status() == kAllocClientLost || stop_reason(alloc) == STOP_NODE_LOST)
         return fmt::format("node {:?} went down", alloc.node_name());

@@ -133,7 +133,8 @@ bool same_task(const Task& a, const Task& b) {
            same_list(a.volume_mounts(), b.volume_mounts()) && same_message(a.identity(), b.identity()) &&
            same_list(a.identities(), b.identities()) && same_resources(a.resources(), b.resources()) &&
            a.log_config().disabled() == b.log_config().disabled() &&
-           a.log_config().output() == b.log_config().output() &&
+           a.log_config().output() == b.log_config().output() && a.has_init() == b.has_init() &&
+           same_message(a.init(), b.init()) &&
            a.restart_policy().render_templates() == b.restart_policy().render_templates();
 }
 
@@ -157,6 +158,7 @@ std::string spec_bytes(Job job) {
     job.clear_submit_time();
     job.clear_nomad_token_id();
     job.clear_submitter();
+    job.clear_run_number();
     return stable_bytes(job);
 }
 
@@ -174,7 +176,9 @@ GroupUpdate group_update(const Job& before, const Job& after, std::string_view g
     const auto* a = find_group(before, group);
     const auto* b = find_group(after, group);
     if (a == nullptr || b == nullptr || a->tasks_size() != b->tasks_size()) return GroupUpdate::Destructive;
-    bool same = same_message(a->ephemeral_disk(), b->ephemeral_disk()) &&
+    bool same = before.private_environment().id() == after.private_environment().id() &&
+                a->array_values() == b->array_values() &&
+                same_message(a->ephemeral_disk(), b->ephemeral_disk()) &&
                 same_networks(a->networks(), b->networks()) && same_message(a->consul(), b->consul()) &&
                 same_connect(a->services(), b->services()) && same_map(a->volumes(), b->volumes()) &&
                 a->restart_policy().render_templates() == b->restart_policy().render_templates();

@@ -6,6 +6,7 @@
 #include <re2/re2.h>
 
 #include "base/clock.h"
+#include "base/number_list.h"
 #include "base/strings.h"
 #include "model/csi.h"
 #include "model/gang_lifecycle.h"
@@ -174,6 +175,33 @@ Findings check_migrate(const MigrateStrategy& migrate) {
     return findings;
 }
 
+Findings check_run_fields(const Job& job, const TaskGroup& group) {
+    Findings findings;
+    if (!group.array_values().empty()) {
+        const auto values = parse_number_list(group.array_values());
+        if (!values || std::ssize(*values) < group.count() || !group.has_max_concurrent())
+            findings.add(
+                "array_values is {:?}, expected a list such as 1-9:2,20 with a value for each of {} indexes, "
+                "and max_concurrent",
+                group.array_values(), group.count());
+    }
+    for (const auto& task : group.tasks()) {
+        if (!task.has_init()) continue;
+        const auto &warn = task.init().warn(), &mask = task.init().umask();
+        if (job.type() != "batch" || !task.config().fields().contains("command") ||
+            (task.driver() != "exec" && task.driver() != "oci" && task.driver() != "raw_exec"))
+            findings.add(
+                "task {:?}: init needs a batch job, the exec, oci or raw_exec driver, and config.command",
+                task.name());
+        if (!warn.empty() && warn != "all" && warn != "command" && warn != "steps")
+            findings.add("task {:?}: init.warn is {:?}, expected all, command or steps", task.name(), warn);
+        if (mask.size() > 4 || mask.find_first_not_of("01234567") != std::string::npos)
+            findings.add("task {:?}: init.umask is {:?}, expected an octal number such as 027", task.name(),
+                         mask);
+    }
+    return findings;
+}
+
 Findings check_disconnect(const Job& job, const DisconnectStrategy& disconnect) {
     Findings findings;
     bool batch_like = job.type() == kJobTypeService || job.type() == kJobTypeBatch;
@@ -244,6 +272,7 @@ void check_policies(const Job& job, const TaskGroup& group, Findings& findings) 
             findings.append(check_migrate(group.migrate()));
     }
     if (group.has_disconnect()) findings.append(check_disconnect(job, group.disconnect()));
+    findings.append(check_run_fields(job, group));
     if (group.has_max_concurrent()) {
         if (job.type() != kJobTypeBatch)
             findings.add("max_concurrent is for batch jobs, this is a {} job", job.type());

@@ -99,6 +99,12 @@ Status check_task_user(const model::Task& task, const std::string& user) {
     return {};
 }
 
+// A workload does not qualify: it may run someone else's code for its submitter.
+bool may_use_private_environment(const State& state, const Caller& caller, const model::Job& job) {
+    return caller.rights.management() ||
+           (!caller.workload && job.private_environment().owner() == submitter_of(state, caller));
+}
+
 Status check_users(const model::Namespace& ns, const std::string& submitter, bool management,
                    const model::Job& job) {
     const auto* user = mapped_user(ns, submitter);
@@ -131,6 +137,11 @@ Status validate_run_settings(const model::NamespaceRuns& settings) {
     if (settings.volumes_size() > kSharedVolumesMax)
         return make_error(Code::InvalidArgument, "found {} volumes, expected at most {}",
                           settings.volumes_size(), kSharedVolumesMax);
+    if (const auto& name = settings.defaults(); !name.empty() && name != "drover" && name != "slurm")
+        return make_error(Code::InvalidArgument, R"(defaults is {:?}, expected "drover" or "slurm")", name);
+    if (settings.default_disk() < 0)
+        return make_error(Code::InvalidArgument, "default_disk is {}, expected a size in MB",
+                          settings.default_disk());
     std::set<std::string> names, paths;
     for (const auto& volume : settings.volumes()) {
         if (volume.name().empty()) return Error(Code::InvalidArgument, "a volume has no name");
@@ -218,7 +229,20 @@ Status recheck_run_settings(const State& state, const model::Namespace& ns, cons
     return check_users(ns, name, token && token->type() == "management", job);
 }
 
+bool keep_private_environment(const State& state, const Caller& caller, model::Job& job) {
+    job.clear_private_environment();
+    const auto stored = state.job(job.namespace_(), job.id());
+    if (!stored || !stored->has_private_environment()) return true;
+    if (!is_run(job) || !may_use_private_environment(state, caller, *stored)) return false;
+    *job.mutable_private_environment() = stored->private_environment();
+    return true;
+}
+
 Status check_exec_user(const State& state, const Caller& caller, const AllocRecord& record) {
+    if (record.job->has_private_environment() && !may_use_private_environment(state, caller, *record.job))
+        return make_error(Code::PermissionDenied,
+                          "Permission denied: the run has the private environment of {:?}",
+                          record.job->private_environment().owner());
     const auto ns = state.namespaces.get(record.alloc->namespace_());
     if (!ns || ns->runs().users().empty() || caller.rights.management()) return {};
     const auto own = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;

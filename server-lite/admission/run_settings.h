@@ -26,7 +26,11 @@ Status check_run_settings(const State& state, const Caller& caller, const model:
 // Checks a stored job against `ns` as if its submitter registered it again.
 Status recheck_run_settings(const State& state, const model::Namespace& ns, const model::Job& job);
 
-// Fails if a command in the allocation would run as another Unix user than the caller's.
+// Gives the job its stored version's private environment if the caller may use that. Returns false if it is
+// dropped.
+bool keep_private_environment(const State& state, const Caller& caller, model::Job& job);
+// Fails if a command in the allocation would run as another Unix user than the caller's, or could read
+// someone else's private environment.
 Status check_exec_user(const State& state, const Caller& caller, const AllocRecord& record);
 
 }  // namespace drover::server::admission

@@ -3,10 +3,20 @@
 
 #include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/policy.pb.h"
+#include "proto/cluster/runs.pb.h"
 #include "server-lite/auth/gang_access.h"
 
 namespace drover::server {
 namespace {
+
+// The endpoint confines the request to the caller's index or gang.
+bool requeues_own_run(const Caller& caller, const State& state, std::string_view ns,
+                      const google::protobuf::Message& request) {
+    const auto own = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
+    const auto* control = own ? dynamic_cast<const cluster::RunControlRequest*>(&request) : nullptr;
+    return control && control->action() == "requeue" && ns == own->brief.ns &&
+           control->job_id() == own->brief.job_id;
+}
 
 // Returns true if a gang member reads its own allocation or lists those of its job. The endpoints reduce
 // their responses to the gang.
@@ -98,6 +108,7 @@ Status Authorizer::authorize(const Caller& caller, const State& state, const Mes
         requested == "*" ? caller.rights.may_in_any_namespace(need) : caller.rights.may(need, requested);
     if (required_.workload && caller.workload) return {};
     if (looks_up_own_gang(caller, state, method_, requested, request)) return {};
+    if (requeues_own_run(caller, state, requested, request)) return {};
     // Anyone may list services across all namespaces, because ListFilter removes those that the caller may
     // not read.
     if (required_.workload && requested == "*") return {};

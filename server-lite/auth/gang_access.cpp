@@ -42,6 +42,7 @@ bool may_exec_in_gang(const State& state, const Caller& caller, const std::strin
     const auto* from = claims ? find_main_task(*own, claims->value("nomad_task", "")) : nullptr;
     const auto* to = find_main_task(target, task);
     if (!from || !to) return false;
+    if (own->job->private_environment().id() != target.job->private_environment().id()) return false;
     // Another version of the job may have been submitted by another user.
     if (own->job->version() != target.job->version() && from->user() != to->user()) return false;
     return to->driver() != "raw_exec" || from->driver() == "raw_exec";

@@ -3,6 +3,7 @@
 
 #include "base/uuid.h"
 #include "model/job_compare.h"
+#include "model/private_environment.h"
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_restore.h"
@@ -31,6 +32,7 @@ class RestoreComparison {
         compare_nodes();
         current_.variables.each([&](std::string_view key, const RowPtr<Variables>& variable) {
             const auto& meta = variable->meta();
+            if (model::is_private_environment_path(meta.path())) return;  // it goes with its job
             const auto old = after_.variables.get(key);
             if (!old || old->meta().modify_index() != meta.modify_index())
                 add(old ? "change" : "remove", "variable", meta.namespace_(), meta.path(),

@@ -31,6 +31,7 @@ drover_server_module(
     job/queue_endpoint.cpp
     job/restart_endpoint.cpp
     job/run_endpoint.cpp
+    job/run_environment.cpp
     job/run_notes.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp

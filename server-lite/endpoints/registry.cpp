@@ -3,6 +3,7 @@
 
 #include "server-lite/endpoints/health/problem_metrics.h"
 #include "server-lite/endpoints/health/server_reporter.h"
+#include "server-lite/endpoints/job/run_environment.h"
 #include "server-lite/rpc/endpoints.h"
 
 namespace drover::server {
@@ -28,7 +29,7 @@ void register_event_endpoints(Endpoints&);
 void register_federation_endpoints(Endpoints&, const Membership&);
 ProblemMetrics register_health_endpoints(Endpoints&, ServerReporter&, const DutyRef<Leader>&);
 void register_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
-void register_job_endpoints(Endpoints&, const DutyRef<Evaluations>&);
+void register_job_endpoints(Endpoints&, const DutyRef<Evaluations>&, const EnvironmentKeys&);
 void register_job_list_endpoints(Endpoints&);
 void register_job_status_endpoints(Endpoints&);
 void register_job_version_endpoints(Endpoints&);
@@ -80,7 +81,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     const auto problem_metrics = register_health_endpoints(e, reporter, deps.leader);
     register_cluster_endpoints(e, deps.membership, deps.metrics, deps.leader, problem_metrics);
     register_identity_endpoints(e, duty(&Leader::signer));
-    register_job_endpoints(e, duty(&Leader::evaluations));
+    register_job_endpoints(e, duty(&Leader::evaluations), {deps.keyring, duty(&Leader::keys)});
     register_job_list_endpoints(e);
     register_job_status_endpoints(e);
     register_job_version_endpoints(e);
@@ -99,6 +100,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_restart_endpoints(e, duty(&Leader::restarts));
     register_restore_endpoints(e);
     register_run_endpoints(e);
+    register_run_environment_endpoint(e, deps.keyring);
     register_scaling_endpoints(e);
     register_search_endpoints(e);
     register_service_endpoints(e);

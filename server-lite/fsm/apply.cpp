@@ -11,6 +11,7 @@
 #include "server-lite/fsm/ledger.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/run_results.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 
@@ -36,6 +37,13 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry) {
         model::dependencies_status(w.state().summary(ns, id).get()) == model::kDependencyUnsatisfiable;
     if (!existing || skipped || retry || model::spec_changed(*existing, job)) {
         DROVER_TRY(const auto dependencies, initial_dependencies(w.state(), job, w.time()));
+        if (command.has_private_environment())
+            DROVER_CHECK(variable_change(w, command.private_environment()));
+        job.set_run_number(existing ? existing->run_number() : 0);
+        if (job.run_number() == 0 && is_run(job) && stores_results(w.state())) {
+            job.set_run_number(w.state().last_run_number + 1);
+            w.state().last_run_number += run_numbers_taken(job);
+        }
         job.set_version(existing ? existing->version() + 1 : 0);
         job.set_create_index(existing ? existing->create_index() : w.index());
         job.set_modify_index(w.index());
@@ -59,6 +67,11 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry) {
         w.put_dependencies({ns, id}, dependencies);
         if (existing && !retry) continue_run(w, *existing);
     }
+    if (command.hold()) {
+        auto controls = w.summary({ns, id})->controls();
+        controls.set_held(true);
+        w.put_run_controls({ns, id}, std::move(controls));
+    }
     if (command.has_eval()) {
         auto eval = command.eval();
         eval.set_job_modify_index(w.state().job(ns, id)->job_modify_index());
@@ -72,6 +85,7 @@ namespace {
 Status job_deregister(StateWriter& w, const cmd::JobDeregister& command) {
     const auto existing = w.state().job(command.namespace_(), command.job_id());
     if (!existing) return make_error(Code::NotFound, "job not found");
+    if (!existing->stop()) w.put_stopped_by({command.namespace_(), command.job_id()}, command.stopped_by());
     if (command.purge()) {
         record_purged_run(w, *existing);
         w.remove_job(command.namespace_(), command.job_id());

@@ -70,6 +70,7 @@ void carry_over_machines(StateWriter& w, const State& previous, bool complete) {
     if (complete) state.machines = previous.machines;
     previous.machines.each([&](std::string_view, const RowPtr<Machines>& row) { state.machines.put(row); });
     if (previous.cluster_id == state.cluster_id) state.join_tokens = previous.join_tokens;
+    state.last_run_number = std::max(state.last_run_number, previous.last_run_number);
     cmd::NodeRemove revoked;
     for (const auto& id : carry_over_removals(previous, state)) revoked.add_node_ids(id);
     (void)node_remove(w, revoked);  // cannot fail

@@ -3,6 +3,7 @@
 // progress over to a new version of its job.
 #include "model/endings.h"
 #include "model/job_compare.h"
+#include "model/private_environment.h"
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
@@ -109,6 +110,17 @@ std::map<std::string, std::set<int64_t>> retried_indexes(const model::Job& job, 
     return retried;
 }
 
+Status requeue_allocs(StateWriter& w, const cmd::RunControl& command) {
+    for (const auto& id : command.alloc_ids())
+        if (const auto record = w.state().alloc(id); !record || record->brief.terminal())
+            return Error(Code::Aborted, "an allocation of the run has just ended: try again");
+    for (const auto& id : command.alloc_ids())
+        change_alloc(w, w.state().alloc(id),
+                     [&](model::Allocation& alloc) { mark_stopped(w, alloc, model::STOP_REQUEUED); });
+    w.put_eval(command.eval());
+    return {};
+}
+
 // Starts a new version of the job, and reopens the indexes that run again.
 Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& command) {
     const JobId id = {before->namespace_(), before->id()};
@@ -170,6 +182,17 @@ void StateWriter::put_run_controls(const JobId& id, model::RunControls controls)
     else if (summary(id)->has_controls())
         edit_summary(id).clear_controls();
     stale_.insert(id);
+}
+
+void StateWriter::put_stopped_by(const JobId& id, const std::string& name) {
+    if (const auto* known = summary(id); known && known->outcome().empty() && known->stopped_by() != name)
+        edit_summary(id).set_stopped_by(name);
+}
+
+void StateWriter::remove_private_environment(const model::Job& job) {
+    if (job.has_private_environment())
+        remove<Variables>(
+            pair_key(job.namespace_(), model::private_environment_path(job.private_environment().id())));
 }
 
 void StateWriter::put_run_record(model::Run run) {
@@ -274,6 +297,8 @@ Status run_control(StateWriter& w, const cmd::RunControl& command) {
     if (!job || !w.summary(id) || job->job_modify_index() != command.job_modify_index())
         return make_error(Code::Aborted, "job {:?} has just been changed or removed: try again", id.second);
     if (command.action() == cmd::RunControl::RETRY) return retry_run(w, job, command);
+    if (command.action() == cmd::RunControl::REQUEUE) return requeue_allocs(w, command);
+    if (command.action() == cmd::RunControl::CANCEL) w.put_stopped_by(id, command.stopped_by());
     auto controls = w.summary(id)->controls();
     const bool holds = command.action() == cmd::RunControl::HOLD;
     if (command.indexes().empty()) {

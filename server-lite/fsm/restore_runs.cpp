@@ -97,7 +97,8 @@ bool record_holds(const model::Run& record, const model::Job& job, const RunResu
             if (job.stop() || cancelled.contains(index)) continue;
             const auto& outcome = results.at(group.name(), index).outcome();
             if (outcome.empty() || (record.counts().contains(std::string(model::kRunCancelled)) &&
-                                    record.status() != model::kRunFailed && is_requeued(outcome, group)))
+                                    record.status() != model::kRunFailed &&
+                                    record.status() != model::kRunSucceeded && is_requeued(outcome, group)))
                 return false;
         }
     }

@@ -182,6 +182,7 @@ Status StateReader::head(const google::protobuf::Message& message) {
         state_.last_restore = std::make_shared<const cmd::RestoreInfo>(head.last_restore());
     state_.on_hold_since = head.on_hold_since();
     state_.cluster_id = head.cluster_id();
+    state_.last_run_number = head.last_run_number();
     for (int i = 0; i < head.table_index_size() && i < static_cast<int>(kTables); ++i)
         state_.table_index[static_cast<size_t>(i)] = head.table_index(i);
     return {};
@@ -235,6 +236,7 @@ Status write_state(const State& state, const raft::RecordSink& sink, const std::
     if (state.features) *head.mutable_head()->mutable_features() = *state.features;
     head.mutable_head()->set_index(state.index);
     head.mutable_head()->set_cluster_id(state.cluster_id);
+    head.mutable_head()->set_last_run_number(state.last_run_number);
     head.mutable_head()->set_ahead(state.ahead);
     head.mutable_head()->set_restored(state.restored);
     if (state.last_restore) *head.mutable_head()->mutable_last_restore() = *state.last_restore;

@@ -86,6 +86,8 @@ void StateWriter::put_job(model::Job job, uint32_t versions_kept) {
     if (has_status_by_itself(job)) job.set_status(job_status(job));  // or finish() would write it once more
     const auto existing = s_.job(id.first, id.second);
     if (!existing && is_run(job) && stores_results(s_)) attempts_[id];  // creates its results
+    if (existing && existing->private_environment().id() != job.private_environment().id())
+        remove_private_environment(*existing);
     count_child(job, existing ? existing->status() : "", job.status());
     auto frozen = freeze(std::move(job));
     put<Jobs>(frozen);
@@ -130,7 +132,10 @@ void StateWriter::put_job_version(model::Job job) {
 }
 
 void StateWriter::remove_job(const std::string& ns, const std::string& id) {
-    if (const auto job = s_.job(ns, id)) count_child(*job, job->status(), "");
+    if (const auto job = s_.job(ns, id)) {
+        count_child(*job, job->status(), "");
+        remove_private_environment(*job);
+    }
     remove<Jobs>(job_key(ns, id));
     remove<PeriodicLaunches>(job_key(ns, id));
     remove<Scaling>(job_key(ns, id));

@@ -50,6 +50,7 @@ class StateWriter {
     void put_dependencies(const JobId& id, const std::vector<model::DependencyStatus>& dependencies);
     const model::JobSummary* summary(const JobId& id) const;  // with this command's changes; may be null
     void put_run_controls(const JobId& id, model::RunControls controls);
+    void put_stopped_by(const JobId& id, const std::string& name);
     void put_results(const JobId& id, const RunResults& results);  // does nothing below their feature level
     // Updates the results with the attempts that have begun or ended so far. finish() does this too.
     void record_results();
@@ -105,6 +106,7 @@ class StateWriter {
     // Returns true if the job will now never run.
     bool resolve_dependency(const model::Job& job, const std::string& on, std::string_view outcome);
     void forget_purged(const JobId& id);
+    void remove_private_environment(const model::Job& job);
     void remove_services(ServiceRegistrations::Group group, std::string_view of);
     std::string job_status(const model::Job& job) const;
 

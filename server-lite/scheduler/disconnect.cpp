@@ -67,7 +67,10 @@ std::optional<int64_t> disconnect_deadline(const AllocRecord& record, int64_t no
 bool survives_disconnect(const AllocRecord& record, const model::Node* node, int64_t now) {
     const auto& alloc = *record.alloc;
     if (node && is_irreplaceable(record)) return true;  // even a pending one may have started
-    if (!node || (alloc.client_status() != model::kAllocClientRunning && !is_unknown(alloc))) return false;
+    const bool may_run = alloc.client_status() == model::kAllocClientRunning || is_unknown(alloc) ||
+                         (alloc.client_status() == model::kAllocClientPending &&
+                          own_group(record).disconnect().wait_until_lost());
+    if (!node || !may_run) return false;
     const auto end = disconnect_deadline(record, now);
     return !end || (node->status() != model::kNodeStatusDown && *end > now);
 }

@@ -4,6 +4,7 @@
 #include <google/protobuf/util/message_differencer.h>
 
 #include "model/status.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server::detail {
 namespace {
@@ -46,6 +47,7 @@ void assign_gang_ranks(Work& work, const std::string& gang) {
         auto& member = *all.mutable_members(static_cast<int>(rank));
         const auto& ports = alloc.allocated_resources().shared().ports();
         member.set_address(ports.empty() ? address_of(*node, "") : ports[0].host_ip());
+        if (has_init_task(*work.job, alloc.task_group())) member.set_node_name(node->name());
         member.clear_ports();
         for (const auto& port : ports) (*member.mutable_ports())[port.label()] = port.value();
     };

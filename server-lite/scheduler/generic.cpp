@@ -246,6 +246,7 @@ void schedule_generic(Work& work, const Steer& steer) {
     add_follow_ups(work, std::move(wanted.later));
     Placements(work, steer).run(std::move(wanted.place));
     if (work.placer) set_gang_deadlines(work);
+    if (work.placer) count_earlier_attempts(work);
     report_restore_wait(work, restore_wait);
     for (const auto& gang : incomplete) follow_up_gang(work, gang);
 }

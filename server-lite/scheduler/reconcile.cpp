@@ -133,7 +133,8 @@ class Reconciler {
         }
         const auto end = disconnect_deadline(*record, in_.now);
         std::optional<int64_t> at;
-        if (end && !replaced) at = replace_time(alloc, group, disconnected_since(alloc, in_.now));
+        if (end && !replaced && !group.disconnect().wait_until_lost())
+            at = replace_time(alloc, group, disconnected_since(alloc, in_.now));
         const bool due = at && *at - in_.now <= kRescheduleWindow;
         // A node that has reconnected is about to report the allocation, which most likely still runs.
         const bool replace = due && is_cut_off(in_.state.node(alloc.node_id()).get());

@@ -9,6 +9,7 @@
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/state/run_results.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace detail {
@@ -57,6 +58,18 @@ void drop_requeues(const Work& work, Reconciled& wanted) {
         uncount_placement(wanted, wish);
         return true;
     });
+}
+
+void count_earlier_attempts(Work& work) {
+    if (!is_run(*work.job)) return;
+    std::optional<RunResults> results;
+    for (auto& alloc : *work.out.plan.mutable_placements()) {
+        if (!has_init_task(*work.job, alloc.task_group())) continue;
+        if (!results)
+            results.emplace(work.state, *work.job, work.state.summaries.get(Jobs::key(*work.job)).get());
+        alloc.set_earlier_attempts(
+            results->at(alloc.task_group(), model::alloc_index(alloc.name())).attempts());
+    }
 }
 
 void hold_placements(Work& work, Reconciled& wanted) {

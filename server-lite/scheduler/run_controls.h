@@ -28,6 +28,8 @@ bool close_ended_run(const Work& work, Reconciled& wanted);
 void drop_requeues(const Work& work, Reconciled& wanted);
 // Removes the placements of held indexes, and counts them as queued.
 void hold_placements(Work& work, Reconciled& wanted);
+// Sets Allocation.earlier_attempts in the plan's placements.
+void count_earlier_attempts(Work& work);
 
 }  // namespace detail
 }  // namespace drover::server

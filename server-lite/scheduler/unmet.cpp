@@ -173,6 +173,27 @@ void note_devices(const State& state, const Job& job, std::vector<std::string>& 
                         fmt::format("group \"{}\": task \"{}\": {}", group.name(), task.name(), problem));
 }
 
+// Warns about a run that needs more memory or cores than any node has.
+void note_run_sizes(const State& state, const Job& job, std::vector<std::string>& notes) {
+    for (const auto& group : job.task_groups())
+        for (const auto& task : group.tasks()) {
+            if (!task.has_init()) continue;
+            int64_t memory_mb = 0, cores = 0;
+            const auto& wanted = task.resources();
+            state.nodes.each([&](std::string_view, const NodePtr& node) {
+                memory_mb = std::max(memory_mb, node->node_resources().memory().memory_mb());
+                cores = std::max<int64_t>(cores, node->node_resources().cpu().reservable_cpu_cores_size());
+                return memory_mb < wanted.memory_mb() || cores < wanted.cores();
+            });
+            if (memory_mb < wanted.memory_mb())
+                notes.push_back(fmt::format("task {:?} needs {} MB of memory, but the largest node has {}",
+                                            task.name(), wanted.memory_mb(), memory_mb));
+            if (cores < wanted.cores())
+                notes.push_back(fmt::format("task {:?} needs {} cores, but the largest node has {}",
+                                            task.name(), wanted.cores(), cores));
+        }
+}
+
 // Warns about fields that the scheduler configuration disables.
 void note_resources(const State& state, const Job& job, std::vector<std::string>& notes) {
     for (const auto& group : job.task_groups())
@@ -230,6 +251,7 @@ void note_unmet_requirements(const State& state, const Job& job, bool reads_node
     note_unhealthy_drivers(state, job, notes);
     note_volumes(state, job, notes);
     note_devices(state, job, notes);
+    note_run_sizes(state, job, notes);
 }
 
 }  // namespace drover::server

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/isolation_rules.h"
 #include "model/isolation.h"
+#include "model/private_environment.h"
 #include "model/status.h"
 #include "server-lite/state/state.h"
 
@@ -136,7 +137,8 @@ std::vector<std::string> namespace_contents(const State& state, std::string_view
     note(state.jobs, "non-terminal jobs",
          [](const model::Job& job) { return job.status() != model::kJobStatusDead; });
     if (state.quota_use_of(ns).allocs > 0) out.emplace_back("non-terminal allocations");
-    note(state.variables, "variables associated with it", [](const auto&) { return true; });
+    note(state.variables, "variables associated with it",
+         [](const auto& variable) { return !model::is_private_environment_path(variable.meta().path()); });
     note(state.csi_volumes, "CSI volumes associated with it", [](const auto&) { return true; });
     bool volumes = false;
     state.volumes.each(

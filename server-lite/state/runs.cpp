@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/runs.h"
 
+#include <set>
 #include "base/strings.h"
 #include "model/dependencies.h"
 #include "model/endings.h"
@@ -9,6 +10,7 @@
 #include "model/interruption.h"
 #include "model/interruption_text.h"
 #include "model/job_compare.h"
+#include "model/run_usage.h"
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/state/attempts.h"
@@ -30,6 +32,8 @@ struct RunSlot {
     int64_t finish_time = 0;
     int64_t rank = -1;       // in its gang
     bool inherited = false;  // the status is that of another member of its gang
+    bool excused = false;    // its gang succeeded without it
+    std::optional<model::RunUsage> usage;
 };
 using RunSlots = std::vector<RunSlot>;
 
@@ -140,10 +144,15 @@ class RunBuilder {
     void describe_attempt(const model::TaskGroup& group, std::string_view outcome, RunSlot& slot) const {
         const auto& brief = slot.latest->brief;
         if (brief.client_terminal) slot.finish_time = brief.modify_time;
-        if (!options_.details && outcome == model::kRunSucceeded && !brief.server_terminal)
+        const bool measures = summary_.has_progress() && (options_.details || ended_);
+        if (!options_.details && !measures && outcome == model::kRunSucceeded && !brief.server_terminal)
             return;  // the usual case needs no parsing
         const auto alloc = slot.latest->alloc.without(kAllocMetrics | kAllocResources);
         slot.node_name = alloc.node_name();
+        for (const auto& task : group.tasks())
+            if (const auto state = alloc.task_states().find(task.name());
+                measures && state != alloc.task_states().end() && state->second.has_usage())
+                model::add_run_usage(slot.usage ? *slot.usage : slot.usage.emplace(), state->second.usage());
         if (!brief.client_terminal) return;
         slot.exit_code = attempt_exit_code(alloc, group);
         slot.finish_time = task_finish_time(alloc);
@@ -188,7 +197,8 @@ class RunBuilder {
                 if (cause.empty() || member->status == model::kRunSucceeded) continue;
                 if (cause == model::kRunSucceeded) member->exit_code.reset();
                 member->inherited = member->status != cause;
-                member->status = cause;
+                member->excused = cause == model::kRunSucceeded && summary_.has_progress();
+                member->status = member->excused ? model::kRunCancelled : cause;
             }
         }
     }
@@ -228,6 +238,21 @@ class RunBuilder {
                           requested_gpus(group) * static_cast<double>(slots_[group.name()].size()));
         }
         run_.set_gang(all_in_gangs);
+        if (summary_.has_progress() && !job_.task_groups().empty()) describe_request(job_.task_groups(0));
+    }
+
+    void describe_request(const model::TaskGroup& group) {
+        run_.set_number(job_.run_number());
+        run_.set_name(job_.name());
+        run_.set_node_pool(job_.node_pool());
+        run_.set_array_values(group.array_values());
+        run_.set_max_concurrent(group.max_concurrent());
+        run_.set_awaits_dependency(!ended_ &&
+                                   model::dependencies_status(&summary_) == model::kDependencyWaiting);
+        for (const auto& task : group.tasks()) {
+            run_.set_cores(run_.cores() + task.resources().cores());
+            run_.set_memory_mb(run_.memory_mb() + task.resources().memory_mb());
+        }
     }
 
     void add_indexes(const model::TaskGroup& group) {
@@ -236,8 +261,12 @@ class RunBuilder {
         for (const auto& slot : slots_[group.name()]) {
             ++(*run_.mutable_counts())[std::string(slot.status)];
             add_times(slot);
+            if (!slot.excused) statuses_.insert(slot.status);
+            if (slot.usage) model::add_run_usage(*run_.mutable_usage(), *slot.usage);
+            const int64_t kills = slot.usage ? slot.usage->memory_kills() : 0;
             const bool alone = options_.details && slot.latest;
-            if (alone || !range || range->status() != slot.status || range->attempts() != slot.attempts ||
+            if (alone || !range || range->usage().memory_kills() != kills || range->status() != slot.status ||
+                range->attempts() != slot.attempts ||
                 (range->has_exit_code() ? std::optional(range->exit_code()) : std::nullopt) !=
                     slot.exit_code) {
                 range = run_.add_indexes();
@@ -245,12 +274,14 @@ class RunBuilder {
                 range->set_first(index);
                 range->set_status(std::string(slot.status));
                 range->set_attempts(slot.attempts);
+                if (kills > 0) range->mutable_usage()->set_memory_kills(kills);
                 if (slot.exit_code) range->set_exit_code(*slot.exit_code);
             }
             range->set_last(index++);
             if (!alone) continue;
             range->set_alloc_id(std::string(slot.latest->brief.id));
             range->set_node_name(slot.node_name);
+            if (slot.usage) *range->mutable_usage() = *slot.usage;
             range->set_start_time(slot.latest->brief.create_time);
             range->set_finish_time(slot.finish_time);
             range = nullptr;
@@ -269,7 +300,7 @@ class RunBuilder {
         ++finished_;
     }
 
-    bool has(std::string_view status) const { return run_.counts().contains(std::string(status)); }
+    bool has(std::string_view status) const { return statuses_.contains(status); }
 
     std::string_view outcome() const {
         if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable)
@@ -283,6 +314,7 @@ class RunBuilder {
 
     void decide_status() {
         run_.set_ended(ended_);
+        if (has(model::kRunCancelled) || (stopped_ && !ended_)) run_.set_stopped_by(summary_.stopped_by());
         if (!ended_) {
             const bool idle = !has(model::kRunRunning);
             const bool waits = has(model::kRunWaiting) || run_.counts().empty();
@@ -346,6 +378,7 @@ class RunBuilder {
     const RunResults results_;  // empty below their feature level, where the latest attempts decide
     const bool ended_, stopped_;
     std::map<std::string_view, RunSlots> slots_;  // by group
+    std::set<std::string_view> statuses_;         // of the indexes that count
     double run_time_ = 0;
     int64_t finished_ = 0;
     model::Run run_;
@@ -355,6 +388,16 @@ class RunBuilder {
 
 bool is_run(const model::Job& job) {
     return model::runs_to_completion(job.type()) && !model::is_periodic(job) && !model::is_parameterized(job);
+}
+
+bool has_init_task(const model::Job& job, std::string_view group) {
+    const auto* found = model::find_group(job, group);
+    return found && std::ranges::any_of(found->tasks(), &model::Task::has_init);
+}
+
+uint64_t run_numbers_taken(const model::Job& job) {
+    const bool is_array = !job.task_groups().empty() && job.task_groups(0).has_max_concurrent();
+    return is_array ? static_cast<uint64_t>(std::max<int64_t>(1, job.task_groups(0).count())) : 1;
 }
 
 bool has_ended(const State& state, const model::Job& job) {

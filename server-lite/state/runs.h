@@ -14,6 +14,10 @@ inline constexpr uint32_t kRunsLevel = 3;  // the feature level from which outco
 
 // Returns true for a batch or sysbatch job that runs itself, instead of launching children.
 bool is_run(const model::Job& job);
+// Returns true if a task of the group has an `init` block.
+bool has_init_task(const model::Job& job, std::string_view group);
+// Returns how many run numbers a new job takes: one for each index of an array.
+uint64_t run_numbers_taken(const model::Job& job);
 // Returns true if the job is dead and none of its tasks is still stopping.
 bool has_ended(const State& state, const model::Job& job);
 // Returns true if the finished indexes of an array stay finished when `before` is updated to `after`.

@@ -104,6 +104,7 @@ struct State {
     uint64_t restored = 0;                        // the index at which it took the place of another; 0: never
     std::array<uint64_t, kTables> table_index{};  // of the last change of each table
     std::string cluster_id;                       // a UUID
+    uint64_t last_run_number = 0;
 
     std::shared_ptr<const cmd::FeatureLevel> features;  // null at the base level; see feature_level.h
 

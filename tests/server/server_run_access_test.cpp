@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "model/private_environment.h"
 #include "model/status.h"
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/identities.pb.h"
@@ -25,6 +26,8 @@ class RunAccessTest : public ::testing::Test {
                     .token()
                     .secret_id();
         (*node_.mutable_host_volumes())["data"].set_path("/data");
+        (*node_.mutable_drivers())["exec"].set_detected(true);
+        (*node_.mutable_drivers())["exec"].set_healthy(true);
         NodeRegisterRequest request;
         *request.mutable_node() = node_;
         ask<NodeHeartbeatResponse>(server_->port(), "Node.Register", request);
@@ -79,8 +82,31 @@ class RunAccessTest : public ::testing::Test {
         job.mutable_task_groups(0)->set_gang("ring");
         return job;
     }
-    std::string submit(const model::Job& job, const std::string& secret) {
+    static model::Job with_init(model::Job job) {
+        auto& task = *job.mutable_task_groups(0)->mutable_tasks(0);
+        task.mutable_init();
+        task.set_driver("exec");
+        (*task.mutable_config()->mutable_fields())["command"].set_string_value("true");
+        return job;
+    }
+    model::Run run(const std::string& id) {
+        RunGetRequest request;
+        request.set_job_id(id);
+        return call<RunGetResponse>("Runs.Get", request, root_).value().run();
+    }
+    std::string environment(const std::string& alloc_id) {
+        RunEnvironmentRequest request;
+        request.set_node_id(node_.id());
+        request.set_secret_id(node_.secret_id());
+        request.set_alloc_id(alloc_id);
+        return call_rpc<RunEnvironmentResponse>(server_->port(), "Runs.Environment", request)
+            .value_or(RunEnvironmentResponse())
+            .entries();
+    }
+    std::string submit(const model::Job& job, const std::string& secret,
+                       const std::string& private_environment = "") {
         JobRegisterRequest request;
+        request.set_private_environment(private_environment);
         *request.mutable_job() = job;
         return refusal<JobRegisterResponse>("Job.Register", request, secret);
     }
@@ -160,6 +186,70 @@ TEST_F(RunAccessTest, OnlyTheSameUnixUserRetriesARun) {
     report(members("j"), "complete");
     EXPECT_THAT(control("retry", bob_), HasSubstr("ask \"alice\" to retry it"));
     EXPECT_EQ(control("retry", alice_), "");
+}
+
+TEST_F(RunAccessTest, APrivateEnvironmentStaysWithItsOwner) {
+    auto job = with_init(batch_job("j", 1));
+    ASSERT_EQ(submit(job, alice_, "KEY=secret"), "");
+    const auto first = members("j").at(0);
+    report(members("j"), "running");
+    EXPECT_EQ(environment(first), "KEY=secret");
+    EXPECT_TRUE(
+        call<VariableListResponse>("Variable.List", ListRequest(), root_).value().variables().empty());
+    JobGetRequest stored;
+    stored.set_job_id("j");
+    VariableGetRequest variable;
+    variable.set_path(model::private_environment_path(
+        call<JobGetResponse>("Job.Get", stored, root_).value().job().private_environment().id()));
+    EXPECT_THAT(refusal<VariableGetResponse>("Variable.Get", variable, root_), HasSubstr("denied"));
+    for (const auto& editor : {root_, alice_}) {
+        job.set_priority(job.priority() == 20 ? 30 : 20);
+        ASSERT_EQ(submit(job, editor), "");
+        EXPECT_EQ(environment(first), "KEY=secret");
+        EXPECT_TRUE(may_exec(alice_, first) && may_exec(root_, first));
+        EXPECT_FALSE(may_exec(bob_, first));
+    }
+    ASSERT_EQ(submit(job, bob_), "");
+    EXPECT_FALSE(may_exec(bob_, first));
+    EXPECT_EQ(environment(members("j", 3).at(0)), "");
+    EXPECT_EQ(refusal<VariableGetResponse>("Variable.Get", variable, root_), "");  // it is gone
+}
+
+TEST_F(RunAccessTest, AnIndexRequeuesOnlyItselfHoweverItEnds) {
+    ASSERT_EQ(submit(batch_job("j", 2), alice_), "");
+    ASSERT_EQ(submit(batch_job("other", 1), alice_), "");
+    const auto first = members("j");
+    report(first, "running");
+    const auto own = identity(first.at(1));
+    EXPECT_THAT(control("requeue", identity(members("other").at(0))), HasSubstr("denied"));
+    EXPECT_THAT(control("cancel", own), HasSubstr("denied"));
+    EXPECT_EQ(control("requeue", own), "");
+    EXPECT_EQ(control("requeue", own), "");
+    report(first, "failed");
+    const auto after = run("j");
+    EXPECT_EQ(after.indexes(1).attempts(), 2);
+    EXPECT_EQ(after.indexes(1).status(), "running");
+    EXPECT_EQ(after.indexes(0).alloc_id(), first.at(0));
+}
+
+TEST_F(RunAccessTest, ARecordKeepsItsNumberAndWhoStoppedIt) {
+    auto array = batch_job("array", 3);
+    array.mutable_task_groups(0)->set_max_concurrent(1);
+    ASSERT_EQ(submit(array, alice_), "");
+    ASSERT_EQ(submit(batch_job("j", 1), alice_), "");
+    RunControlRequest cancel;
+    cancel.set_job_id("4");
+    cancel.set_action("cancel");
+    cancel.set_only_own(true);
+    EXPECT_THAT(refusal<RunControlResponse>("Runs.Control", cancel, bob_),
+                HasSubstr(R"("j" belongs to "alice")"));
+    JobDeregisterRequest purge;
+    purge.set_job_id("j");
+    purge.set_purge(true);
+    ASSERT_EQ(refusal<JobDeregisterResponse>("Job.Deregister", purge, bob_), "");
+    EXPECT_EQ(run("4").stopped_by(), "bob");
+    ASSERT_EQ(submit(batch_job("j", 1), alice_), "");
+    EXPECT_EQ(run("j").number(), 5u);
 }
 
 TEST_F(RunAccessTest, GangMemberEntersOnlyItsOwnGang) {

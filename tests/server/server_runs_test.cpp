@@ -402,7 +402,7 @@ TEST_F(RunsTest, WhatEndsAGangCountsForAllMembers) {
     EXPECT_EQ(statuses(), "timed-out: timed-out/1 timed-out/1");
     EXPECT_EQ(control("retry"), "");
     end(0, 0), end(1, 0);
-    EXPECT_EQ(statuses(), "succeeded: succeeded/2 succeeded/2");
+    EXPECT_EQ(statuses(), "succeeded: succeeded/2 cancelled/2");
     EXPECT_EQ(health().status(), "complete");
 }
 

@@ -17,8 +17,11 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/limit_raise_check.h"
+#include "server-lite/endpoints/job/run_environment.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/state/run_results.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -107,8 +110,8 @@ bool keeps_source(const agentconfig::Server& config, const model::JobSubmission&
 }
 
 void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs,
-                  const DutyRef<Evaluations>& evaluations, const cluster::JobRegisterRequest& request,
-                  Reply<JobRegisterResponse> done) {
+                  const DutyRef<Evaluations>& evaluations, const EnvironmentKeys& keys,
+                  const cluster::JobRegisterRequest& request, Reply<JobRegisterResponse> done) {
     const auto state = replica.store.snapshot();
     const auto caller = resolve_submitter(resolver, *state, request.write());
     if (!caller) return done(caller.error());
@@ -143,11 +146,19 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     upsert.set_job_modify_index(request.job_modify_index());
     if (request.has_submission() && keeps_source(replica.config, request.submission(), warnings))
         *upsert.mutable_submission() = request.submission();
+    if (request.hold() && (!is_run(job) || job.type() != model::kJobTypeBatch))
+        return done(Error(Code::InvalidArgument, "only a batch job can be held"));
+    upsert.set_hold(request.hold());
     *upsert.mutable_job() = std::move(job);
-    put_job(replica, std::move(upsert), request.write().request_id(), std::move(warnings), std::move(done));
+    auto put = [&replica, id = request.write().request_id(), warnings,
+                done = std::move(done)](Result<cmd::JobUpsert> ready) {
+        ready ? put_job(replica, std::move(*ready), id, warnings, done) : done(ready.error());
+    };
+    if (request.private_environment().empty()) return put(std::move(upsert));
+    add_private_environment(replica, keys, std::move(upsert), request.private_environment(), std::move(put));
 }
 
-void job_deregister(Replica& replica, const cluster::JobDeregisterRequest& request,
+void job_deregister(Replica& replica, TokenResolver& resolver, const cluster::JobDeregisterRequest& request,
                     Reply<cluster::JobDeregisterResponse> done) {
     if (request.job_id().empty())
         return done(make_error(Code::InvalidArgument, "missing job ID for deregistering"));
@@ -166,6 +177,9 @@ void job_deregister(Replica& replica, const cluster::JobDeregisterRequest& reque
     deregister.set_namespace_(ns);
     deregister.set_job_id(request.job_id());
     deregister.set_purge(request.purge());
+    if (const auto caller = resolver.resolve(*state, request.write().auth_token());
+        caller && is_run(*job) && stores_results(*state))
+        deregister.set_stopped_by(admission::submitter_of(*state, **caller));
     deregister.set_no_shutdown_delay(request.no_shutdown_delay());
     std::string eval_id;
     // What an earlier version of it started is stopped too.
@@ -234,6 +248,7 @@ void job_revert(Replica& replica, TokenResolver& resolver, const DutyRef<Evaluat
     upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
     upsert.mutable_job()->set_submitter(admission::submitter_of(*state, **caller));
     keep_parent(*state, *upsert.mutable_job());
+    admission::keep_private_environment(*state, **caller, *upsert.mutable_job());
     admission::apply_run_settings(*state, **caller, *upsert.mutable_job());
     std::string warnings;
     if (auto allowed = admission::enforce(
@@ -314,21 +329,25 @@ std::string key_of(const Request& r) {
 // In job_plan_endpoint.cpp.
 void register_job_plan_endpoints(Endpoints&, DriverConfigs&, const DutyRef<Evaluations>&);
 
-void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_evaluations) {
+void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_evaluations,
+                            const EnvironmentKeys& environment_keys) {
     using namespace cluster;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
+    const auto& keys = e.own<EnvironmentKeys>(environment_keys);
     auto& driver_configs = e.own<DriverConfigs>(replica.options);
     register_job_plan_endpoints(e, driver_configs, current_evaluations);
     e.write<JobRegisterRequest, JobRegisterResponse>(
         {"Job.Register", RunOn::CallerIfSmall},
-        [&replica, &resolver, &driver_configs, current_evaluations](auto r, auto done) {
+        [&replica, &resolver, &driver_configs, &keys, current_evaluations](auto r, auto done) {
             // The calling thread may be one that serves connections.
-            if (!model::has_expressions(r->job()) && replica.store.snapshot()->admission_policies.size() == 0)
-                return job_register(replica, resolver, driver_configs, current_evaluations, *r, done);
-            if (!replica.pool.post([&replica, &resolver, &driver_configs, current_evaluations, r, done] {
+            if (!model::has_expressions(r->job()) && r->private_environment().empty() &&
+                replica.store.snapshot()->admission_policies.size() == 0)
+                return job_register(replica, resolver, driver_configs, current_evaluations, keys, *r, done);
+            if (!replica.pool.post([&replica, &resolver, &driver_configs, &keys, current_evaluations, r,
+                                    done] {
                     const Status status = contain("Job.Register", [&] {
-                        job_register(replica, resolver, driver_configs, current_evaluations, *r, done);
+                        job_register(replica, resolver, driver_configs, current_evaluations, keys, *r, done);
                     });
                     if (!status) done(status.error());
                 }))
@@ -340,7 +359,7 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
             return changed_at<JobRegisterResponse>(index, s, ns, id, eval_created_at(index, s, ns, id));
         });
     e.write<JobDeregisterRequest, JobDeregisterResponse>(
-        "Job.Deregister", bind_handler(job_deregister, replica),
+        "Job.Deregister", bind_handler(job_deregister, replica, resolver),
         changed_before<JobDeregisterResponse, JobDeregisterRequest>);
     e.write<JobEvaluateRequest, JobRegisterResponse>("Job.Evaluate", bind_handler(job_evaluate, replica),
                                                      changed_before<JobRegisterResponse, JobEvaluateRequest>);

@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Runs service.
+#include "base/strings.h"
+#include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/admission/enforce.h"
 #include "server-lite/admission/run_settings.h"
+#include "server-lite/auth/cluster_token.h"
+#include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -54,11 +59,72 @@ Status check_is_run(const model::Job& job) {
                       job.id(), job.type());
 }
 
+// Returns the ID of the run that `name` is the number of, unless a job or record has that name.
+std::string resolve_run_id(const State& state, const std::string& ns, const std::string& name) {
+    const uint64_t number = parse_uint(name).value_or(0);
+    std::string id = name;
+    if (number == 0 || state.job(ns, name) || latest_run_record(state, ns, name)) return id;
+    state.jobs.scan_prefix(pair_key(ns, ""), [&](std::string_view, const JobPtr& job) {
+        if (job->run_number() == number) id = job->id();
+    });
+    state.runs.scan_prefix(pair_key(ns, ""), [&](std::string_view, const RowPtr<Runs>& record) {
+        if (record->number() == number && !state.job(ns, record->job_id()) &&
+            latest_run_record(state, ns, record->job_id()) == record)
+            id = record->job_id();
+    });
+    return id;
+}
+
+// The filters of a list request that jobs and records have in common.
+class RunFilter {
+ public:
+    RunFilter(const cluster::RunListRequest& request, const ListFilter& scope, const std::string& caller)
+        : request_(request),
+          scope_(scope),
+          names_(items_of(request.names())),
+          submitters_(items_of(request.submitters())) {
+        if (request.mine()) submitters_.insert(caller);
+        for (const auto& text : items_of(request.numbers())) numbers_.insert(parse_uint(text).value_or(0));
+    }
+
+    bool accepts(const model::Job& job) const {
+        return matches(job, job.id(), job.run_number(), run_numbers_taken(job));
+    }
+    bool accepts(const model::Run& record) const {
+        int64_t indexes = 0;
+        if (record.max_concurrent() > 0)
+            for (const auto& [status, count] : record.counts()) indexes += count;
+        return record.finish_time() / kSecond >= request_.ended_after() &&
+               matches(record, record.job_id(), record.number(),
+                       static_cast<uint64_t>(std::max<int64_t>(1, indexes)));
+    }
+
+ private:
+    static std::set<std::string> items_of(const std::string& list) {
+        const auto items = list.empty() ? std::vector<std::string>() : split(list, ',');
+        return {items.begin(), items.end()};
+    }
+    template <class JobOrRecord>
+    bool matches(const JobOrRecord& of, const std::string& id, uint64_t number, uint64_t taken) const {
+        const auto next = numbers_.lower_bound(number);
+        return (numbers_.empty() || (number != 0 && next != numbers_.end() && *next < number + taken)) &&
+               (names_.empty() || names_.contains(of.name())) &&
+               (submitters_.empty() || submitters_.contains(of.submitter())) &&
+               id.starts_with(request_.query().prefix()) && scope_.includes(of.namespace_());
+    }
+
+    const cluster::RunListRequest& request_;
+    const ListFilter& scope_;
+    std::set<std::string> names_, submitters_;
+    std::set<uint64_t> numbers_;
+};
+
 Result<uint64_t> run_get(const cluster::RunGetRequest& request, const State& state, int64_t now,
                          cluster::RunGetResponse& response) {
     const auto ns = namespace_of(request.query());
     uint64_t index = state.table(TableId::Jobs);
-    if (const auto job = state.job(ns, request.job_id())) {
+    const auto id = resolve_run_id(state, ns, request.job_id());
+    if (const auto job = state.job(ns, id)) {
         DROVER_CHECK(check_is_run(*job));
         *response.mutable_run() = current_run(state, *job, !request.brief(), now);
         const auto summary = state.summary(ns, job->id());
@@ -66,7 +132,7 @@ Result<uint64_t> run_get(const cluster::RunGetRequest& request, const State& sta
         state.allocs.each_in(Allocs::ByJob, Jobs::key(*job), [&](const AllocPtr& record) {
             index = std::max(index, record->brief.modify_index);
         });
-    } else if (const auto record = latest_run_record(state, ns, request.job_id())) {
+    } else if (const auto record = latest_run_record(state, ns, id)) {
         *response.mutable_run() = *record;
         response.mutable_run()->set_archived(true);
     }
@@ -80,31 +146,27 @@ Status run_list(const cluster::RunListRequest& request, const State& state, cons
     const int64_t asked = request.query().per_page();
     const auto limit =
         static_cast<size_t>(asked > 0 ? std::min(asked, kRunsListedMax) : kRunsListedByDefault);
-    const auto caller = admission::submitter_of(state, scope.caller());
+    const RunFilter filter(request, scope, admission::submitter_of(state, scope.caller()));
     struct Entry {
         int64_t submit_time;
         JobPtr job;  // if there is no record yet
         RowPtr<Runs> record;
     };
     std::vector<Entry> entries;
-    const auto is_wanted = [&](const auto& of, const std::string& id) {
-        return scope.includes(of.namespace_()) && id.starts_with(request.query().prefix()) &&
-               (!request.mine() || of.submitter() == caller);
-    };
     const auto newest_first = [&](const OrderedIndex& index, const VisitPosition& visit) {
         each_in_order(index, partitions_of(index, scope), ListPosition::first(false), false, visit);
     };
     std::vector<Entry> recorded;
     newest_first(state.runs.index(Runs::BySubmitTime), [&](const ListPosition& at) {
+        if (request.unfinished()) return false;
         const auto record = state.runs.get(at.key);
-        if (is_wanted(*record, record->job_id()))
-            recorded.push_back({record->submit_time(), nullptr, record});
+        if (filter.accepts(*record)) recorded.push_back({record->submit_time(), nullptr, record});
         return recorded.size() < limit;
     });
     newest_first(state.jobs.index(Jobs::BySubmitTime), [&](const ListPosition& at) {
         const auto job = state.jobs.get(at.key);
         if (recorded.size() == limit && job->submit_time() < recorded.back().submit_time) return false;
-        const auto summary = is_wanted(*job, job->id()) ? state.summaries.get(at.key) : nullptr;
+        const auto summary = filter.accepts(*job) ? state.summaries.get(at.key) : nullptr;
         if (summary && summary->outcome().empty()) entries.push_back({job->submit_time(), job, nullptr});
         return entries.size() < limit;
     });
@@ -112,12 +174,18 @@ Status run_list(const cluster::RunListRequest& request, const State& state, cons
     std::ranges::stable_sort(entries, std::greater(), &Entry::submit_time);
     entries.resize(std::min(limit, entries.size()));
     for (const auto& [time, job, record] : entries) {
-        auto& run = *response.add_runs() = job ? current_run(state, *job, false, now) : *record;
-        run.mutable_indexes()->DeleteSubrange(0, run.indexes_size());
-        if (job) continue;
-        const auto summary = state.summary(run.namespace_(), run.job_id());
-        run.set_archived(!summary || summary->outcome().empty() ||
-                         latest_run_record(state, run.namespace_(), run.job_id()) != record);
+        bool archived = false;
+        auto current = job;
+        if (record) {
+            const auto summary = state.summary(record->namespace_(), record->job_id());
+            archived = !summary || summary->outcome().empty() ||
+                       latest_run_record(state, record->namespace_(), record->job_id()) != record;
+            if (!archived && request.indexes()) current = state.job(record->namespace_(), record->job_id());
+        }
+        auto& run = *response.add_runs() =
+            current ? current_run(state, *current, request.indexes(), now) : *record;
+        if (!request.indexes()) run.mutable_indexes()->DeleteSubrange(0, run.indexes_size());
+        run.set_archived(archived);
     }
     return {};
 }
@@ -154,7 +222,9 @@ Status select_targets(const model::Job& job, const model::Run& run, const RunCon
     bool applies = false;
     for (const auto& range : run.indexes()) {
         if (model::is_outcome(range.status()) != retries) continue;
-        if (whole) applies = applies || !retries || request.all() || range.status() != model::kRunSucceeded;
+        if (whole)
+            applies = applies || !retries || request.all() ||
+                      (range.status() != model::kRunSucceeded && run.status() != model::kRunSucceeded);
         if (range.group() != control.group()) continue;
         for (auto at = named.lower_bound(range.first()); at != named.end() && *at <= range.last(); ++at)
             control.add_indexes(*at);
@@ -180,7 +250,50 @@ Status select_targets(const model::Job& job, const model::Run& run, const RunCon
                       whole ? "no index" : "none of these indexes", job.id(), whole ? "failed yet" : "ended");
 }
 
-Status authorize_control(const State& state, const Caller& caller, const model::Job& job) {
+// Returns the allocation of this job whose identity the token is. Without ACLs, the Caller does not name it.
+AllocPtr calling_member(const State& state, const model::Job& job, const std::string& token, int64_t now) {
+    const auto claims = verify_cluster_token(state, token, now, kMinute);
+    auto own = claims ? state.alloc(claims->value("nomad_allocation_id", "")) : nullptr;
+    return own && Jobs::key(*own->job) == Jobs::key(job) ? own : nullptr;
+}
+
+// Lists the allocations to stop. A workload's `own` allocation stands for its index or gang.
+Status select_requeued(const State& state, const model::Job& job, const RunControlRequest& request,
+                       const AllocPtr& own, RunControl& control) {
+    if (own && own->brief.stop_reason == model::STOP_REQUEUED) return {};  // another member, or a retry
+    const model::TaskGroup* named = nullptr;
+    if (!own && !request.indexes().empty()) {
+        DROVER_TRY(named, indexed_group(job, request));
+    }
+    const std::set<int64_t> indexes(request.indexes().begin(), request.indexes().end());
+    for (const auto& record : state.job_allocs(job.namespace_(), job.id())) {
+        const auto* group = model::find_group(job, record->alloc.task_group());
+        if (!group || job.stop() || record->brief.terminal() || !is_of_run(state, job, *record) ||
+            (own && (own->brief.terminal() || (record != own && !in_same_gang(*own, *record)))) ||
+            (named && (group != named || !indexes.contains(model::alloc_index(record->brief.name)))))
+            continue;
+        if (!model::allows_requeue(*group))
+            return make_error(Code::InvalidArgument,
+                              "run {:?} does not allow requeueing: submit it with -requeue", job.id());
+        if (record->brief.client_status == model::kAllocClientUnknown)
+            return make_error(Code::InvalidArgument,
+                              "node {:?} is disconnected: wait until it is back or down",
+                              record->alloc->node_name());
+        control.add_alloc_ids(std::string(record->brief.id));
+    }
+    if (!control.alloc_ids().empty()) return {};
+    return make_error(Code::InvalidArgument,
+                      "nothing to requeue: it is not running. To repeat what has ended: drover job retry {}",
+                      job.id());
+}
+
+Status authorize_control(const State& state, const Caller& caller, const model::Job& job, bool only_own) {
+    if (only_own && !caller.rights.management() && !job.submitter().empty() &&
+        job.submitter() != admission::submitter_of(state, caller))
+        return make_error(Code::PermissionDenied,
+                          "Permission denied: run {:?} belongs to {:?}. Only `drover job` commands can "
+                          "change it, and cancel and requeue need -force",
+                          job.id(), job.submitter());
     static const auto kSubmit = acl::RequiredCapability::parse("submit-job").value();
     if (caller.rights.may(kSubmit, job.namespace_())) return {};
     if (job.dispatched() && !job.submitter().empty() &&
@@ -208,15 +321,18 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
     static const std::map<std::string_view, RunControl::Action> kActions = {{"hold", RunControl::HOLD},
                                                                             {"release", RunControl::RELEASE},
                                                                             {"retry", RunControl::RETRY},
+                                                                            {"requeue", RunControl::REQUEUE},
                                                                             {"cancel", RunControl::CANCEL}};
     const auto action = kActions.find(request.action());
     if (action == kActions.end())
         return make_error(Code::InvalidArgument,
-                          "unknown action {:?}: expected hold, release, retry or cancel", request.action());
+                          "unknown action {:?}: expected hold, release, retry, requeue or cancel",
+                          request.action());
     const auto state = replica.store.snapshot();
     const auto ns = namespace_of(request.write());
-    const auto job = state->job(ns, request.job_id());
-    if (!job && latest_run_record(*state, ns, request.job_id()))
+    const auto id = resolve_run_id(*state, ns, request.job_id());
+    const auto job = state->job(ns, id);
+    if (!job && latest_run_record(*state, ns, id))
         return make_error(Code::NotFound,
                           "run {:?} has ended, and its job was garbage-collected: submit it again",
                           request.job_id());
@@ -225,12 +341,19 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
     const bool retries = action->second == RunControl::RETRY;
     DROVER_TRY(const auto caller, retries ? resolve_submitter(resolver, *state, request.write())
                                           : resolver.resolve(*state, request.write().auth_token()));
-    DROVER_CHECK(authorize_control(*state, *caller, *job));
+    const bool requeues = action->second == RunControl::REQUEUE;
+    const auto own =
+        requeues && request.indexes().empty()
+            ? calling_member(*state, *job, request.write().auth_token(), replica.runtime.unix_now())
+            : nullptr;
+    if (!own) DROVER_CHECK(authorize_control(*state, *caller, *job, request.only_own()));
+    const auto stopped_by = stores_results(*state) ? admission::submitter_of(*state, *caller) : "";
     auto command = command_for(request.write());
     if (action->second == RunControl::CANCEL && request.indexes().empty()) {
         auto& stop = *command.mutable_job_deregister();
         stop.set_namespace_(ns);
         stop.set_job_id(job->id());
+        stop.set_stopped_by(stopped_by);
         *stop.mutable_eval() = new_eval(replica.runtime, *job, model::kTriggerJobDeregister);
         return command;
     }
@@ -242,8 +365,10 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
     control.set_all(request.all());
     control.set_job_modify_index(job->job_modify_index());
     control.set_versions_kept(static_cast<uint32_t>(replica.config.job_tracked_versions()));
-    DROVER_CHECK(
-        select_targets(*job, current_run(*state, *job, true, replica.runtime.unix_now()), request, control));
+    control.set_stopped_by(stopped_by);
+    DROVER_CHECK(requeues ? select_requeued(*state, *job, request, own, control)
+                          : select_targets(*job, current_run(*state, *job, true, replica.runtime.unix_now()),
+                                           request, control));
     if (retries) {
         auto again = *job;
         again.set_stop(false);
@@ -260,7 +385,8 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
 RunControlResponse controlled_at(const RunControlRequest& request, const State& state, uint64_t index) {
     RunControlResponse response;
     response.mutable_meta()->set_index(index);
-    response.set_eval_id(eval_created_at(index, state, namespace_of(request.write()), request.job_id()));
+    const auto ns = namespace_of(request.write());
+    response.set_eval_id(eval_created_at(index, state, ns, resolve_run_id(state, ns, request.job_id())));
     return response;
 }
 
@@ -277,8 +403,9 @@ void register_run_endpoints(Endpoints& e) {
     auto& replica = e.replica();
     e.read<cluster::RunGetRequest, cluster::RunGetResponse>(
         "Runs.Get",
-        [](const auto& request) {
-            const auto key = job_key(namespace_of(request.query()), request.job_id());
+        [&replica](const auto& request) {
+            const auto ns = namespace_of(request.query());
+            const auto key = job_key(ns, resolve_run_id(*replica.store.snapshot(), ns, request.job_id()));
             return Endpoints::Keys{watch::row<Jobs>(key), watch::row<Summaries>(key),
                                    watch::group<Allocs>(Allocs::ByJob, key)};
         },

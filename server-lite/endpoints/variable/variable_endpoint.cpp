@@ -3,6 +3,7 @@
 // decrypted for responses.
 #include "base/uuid.h"
 #include "model/own_variables.h"
+#include "model/private_environment.h"
 #include "model/status.h"
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
@@ -30,6 +31,7 @@ model::Variable without_items(const model::VariableMetadata& meta) {
 }
 
 Result<model::Variable> decrypt_variable(const Keyring& keyring, const cmd::StoredVariable& stored) {
+    if (model::is_private_environment_path(stored.meta().path())) return permission_denied();
     DROVER_TRY(auto plain, keyring.decrypt(stored.key_id(), stored.items(), Variables::key(stored))
                                .context(fmt::format("variable {}", stored.meta().path())));
     cmd::VariableItems items;

@@ -22,8 +22,7 @@ class Observer {
     };
     void observe_allocs(const State& state);
     void observe_run(const State& state, const model::Job& job);
-    void check_index(const model::Job& job, const model::RunIndex& range, int64_t index,
-                     const std::string& slot);
+    void check_index(const model::Job& job, const model::RunIndex& range, const std::string& slot);
     void check_priority(const State& state, const AllocRecord& placed);
 
     Cluster& cluster_;

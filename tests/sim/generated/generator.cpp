@@ -46,11 +46,13 @@ const std::vector<JobFeature> kJobFeatures = {
     {"sb", "placement=distinct|spread|affinity|pinned"},
     {"sb", "reschedules=1|2"},
     {"sbSB", "lost-after=60|3600 reconcile=keep_original|keep_replacement|longest_running?"},
+    {"b", "wait-until-lost lost-after=60 reschedules=2"},
     {"sb", "no-replace lost-after=60|3600", "gang"},
     {"sb", "stop-after=5|40", "lost-after"},
     {"bB", "limit=15|50 warning=8?"},
     {"bB", "warning=10 exits-cleanly?"},
     {"bB", "no-requeue"},
+    {"b", "requeue"},
     {"bB", "fails=0|1"},
     {"bB", "stagger=10|45"},
     {"bB", "needs=a after=failure|any?"},
@@ -79,6 +81,7 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"launch job"},
     {"hold job index=0|1|2?", "release job"},
     {"cancel job index=0|1|2"},
+    {"requeue job index=0|1?"},
     {"wait s=1|35", "retry job index=0|1? all?"},
     {"edit job tasks", "promote|fail-deployment|set-healthy job"},
     {"pause-deployment job", "resume-deployment job"},
@@ -172,7 +175,8 @@ class Generator {
     // Returns false for a step that would mostly be refused for this seed's usual job type.
     bool suits(std::string_view step) const {
         if (step.find("deployment") != std::string::npos) return std::tolower(usual_type_) == 's';
-        for (const char* word : {"release", "cancel", "retry job index", "launch", "array=", "limit="})
+        for (const char* word :
+             {"release", "cancel", "requeue", "retry job index", "launch", "array=", "limit="})
             if (step.find(word) != std::string::npos) return std::tolower(usual_type_) == 'b';
         return true;
     }

@@ -54,6 +54,7 @@ class JobFile {
         add("limit", "max_run_duration = '%s'");
         add("warning", "warning {; signal = 'SIGUSR1'; before = '%s'; }");
         add("no-requeue", "requeue = false");
+        if (!step_.has("no-requeue")) add("requeue", "requeue = true");
         add("disk", "ephemeral_disk { % = true }");
         add("volume",
             "volume 'data' {; type = 'host'; source = 'data'; attachment_mode = 'file-system';"
@@ -81,6 +82,7 @@ class JobFile {
         if (step_.has("lost-after")) {
             add("lost-after", "disconnect {; lost_after = '%s'");
             add("no-replace", "replace = false");
+            add("wait-until-lost", "wait_until_lost = true");
             add("reconcile", "reconcile = '%'");
             add("}");
         }

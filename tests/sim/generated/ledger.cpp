@@ -142,6 +142,12 @@ void Ledger::check_overlap(const Attempt& attempt, const Attempt& other, const s
         other.placed_at < attempt.placed_at ? std::tie(other, attempt) : std::tie(attempt, other);
     if (newer.canary || older.canary || older.released || newer.released) return;
     if (newer.unreachable && !is_guarded(newer)) return;
+    if (const auto& block = older.group().disconnect();
+        block.wait_until_lost() && newer.previous == older.id && other.runs() && !older.stop_allowed &&
+        older.group().gang().empty() && newer.first_version == older.first_version &&
+        !intents[older.job_id].stop.cover(older))
+        check("no second copy before lost_after",
+              newer.placed_at >= older.placed_at + block.lost_after() - kSecond, describe(newer));
     if (older.unreachable && (!is_guarded(older) || task == "poststop" || other.runs("poststop"))) return;
     check("one copy of an index", !other.runs(), describe(attempt) + " starts beside " + describe(other));
 }

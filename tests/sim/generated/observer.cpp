@@ -165,7 +165,7 @@ void Observer::observe_run(const State& state, const model::Job& job) {
             };
             if (track(name, range.status(), reopened) && (!per_node || !range.node_name().empty()))
                 check_index(
-                    job, range, index,
+                    job, range,
                     per_node ? fmt::format("{}.{}[0]@{}", job.id(), range.group(), range.node_name()) : name);
         }
     const bool nodes_ready = std::ranges::all_of(cluster_.clients, [&](const Client& client) {
@@ -180,8 +180,7 @@ void Observer::observe_run(const State& state, const model::Job& job) {
         forgotten_since_.erase(job.id());
 }
 
-void Observer::check_index(const model::Job& job, const model::RunIndex& range, int64_t index,
-                           const std::string& slot) {
+void Observer::check_index(const model::Job& job, const model::RunIndex& range, const std::string& slot) {
     auto& ledger = cluster_.ledger;
     const auto& gang = job.task_groups(0).gang();
     bool succeeded = false, failed = false, must_succeed = false;
@@ -193,12 +192,10 @@ void Observer::check_index(const model::Job& job, const model::RunIndex& range, 
             attempt.succeeded() && (job.stop() || release_of(attempt.alloc->job()) == release_of(job));
         must_succeed |= !attempt.unreachable && ledger.success_binds(attempt);
     }
-    const bool follows_leader =
-        !gang.empty() && job.gangs(0).completion() == "leader" && (index > 0 || range.group() != "g");
+
     const auto& status = range.status();
-    const bool agrees = status == model::kRunSucceeded
-                            ? succeeded || follows_leader
-                            : !must_succeed && (status != model::kRunFailed || failed);
+    const bool agrees =
+        status == model::kRunSucceeded ? succeeded : !must_succeed && (status != model::kRunFailed || failed);
     ledger.check("outcomes match what ran", agrees, slot + " is " + status);
 }
 

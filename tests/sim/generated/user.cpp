@@ -189,7 +189,8 @@ std::optional<bool> User::control_run(const Step& step, const model::Job& job) {
                    ? cluster_.call("Dispatch.ForcePeriodic", job_request<cluster::PeriodicForceRequest>(job))
                    : cluster_.call("Dispatch.Job", job_request<cluster::JobDispatchRequest>(job));
     }
-    if (step.verb != "hold" && step.verb != "release" && step.verb != "cancel" && step.verb != "retry")
+    if (step.verb != "hold" && step.verb != "release" && step.verb != "cancel" && step.verb != "retry" &&
+        step.verb != "requeue")
         return std::nullopt;
     auto request = job_request<cluster::RunControlRequest>(job);
     request.set_action(step.verb);
@@ -200,6 +201,7 @@ std::optional<bool> User::control_run(const Step& step, const model::Job& job) {
         request.add_indexes(first);
     }
     if (step.verb == "release") intent.held_since.clear();
+    if (step.verb == "requeue") intent.stop.grant(at, first, last, request.group());
     if (step.verb == "cancel") {
         intent.stop.grant(at, first, last, request.group());
         release_unreachable([&](const Attempt& one) {
@@ -207,6 +209,9 @@ std::optional<bool> User::control_run(const Step& step, const model::Job& job) {
         });
     }
     if (!cluster_.call("Runs.Control", request)) return false;
+    for (const auto& record : cluster_.state()->job_allocs("default", job.id()))
+        if (record->brief.stop_reason == model::STOP_REQUEUED)
+            ledger_.attempt(*record->alloc, *record->job).repeat_allowed = true;
     if (step.verb == "hold")
         intent.held_since.try_emplace(step.number("index", -1), cluster_.world.unix_now());
     if (step.verb != "retry") return true;

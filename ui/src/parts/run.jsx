@@ -27,6 +27,12 @@ const COLUMNS = [
   { name: 'Allocation', cell: (row) => row.AllocID && <AllocLink id={row.AllocID} /> },
 ];
 
+const GPU_COLUMNS = [
+  { name: 'GPU', by: (row) => row.ID },
+  { name: 'Mean utilization', by: (row) => row.MeanUtilization, cell: (row) => (row.Samples ? `${Math.round(row.MeanUtilization)}%` : '–') },
+  { name: 'Peak memory', by: (row) => row.PeakMemoryMB, cell: (row) => `${row.PeakMemoryMB} MiB` },
+];
+
 export function RunCard({ job }) {
   const path = v1`run/${job.ID}?namespace=${job.Namespace}`;
   const run = useQuery(path, ofJob(job.ID, job.Namespace, 'Job', 'Allocation', 'Evaluation')).data;
@@ -42,13 +48,19 @@ export function RunCard({ job }) {
     run.Ended && run.Status !== 'succeeded' && control('Retry', 'Retrying.'),
   ];
   const indexes = run.Indexes ?? [];
+  const usage = run.Usage ?? {};
   return (
     <Card title="Run" tools={tools}>
       <Facts
         of={{
           [run.Ended ? 'Outcome' : 'Progress']: <Status of={run.Status} />,
           'Exit code': exitCode(run),
+          Number: run.Number,
           Submitter: run.Submitter,
+          'Stopped by': run.StoppedBy,
+          'Memory kills': usage.MemoryKills || null,
+          'Peak memory': usage.CPUTime ? `${usage.PeakMemoryMB} of ${run.MemoryMB} MB` : null,
+          'CPU time': usage.CPUTime ? duration(usage.CPUTime / 1e6) : null,
           Indexes: entries(run.Counts)
             .map(([status, count]) => `${count} ${status}`)
             .join(', '),
@@ -56,6 +68,7 @@ export function RunCard({ job }) {
         }}
       />
       {(indexes.length > 1 || indexes[0]?.Last > 0) && <Table label="Indexes" columns={COLUMNS} rows={indexes} order="Index" />}
+      {usage.GPUs && <Table label="GPU use" columns={GPU_COLUMNS} rows={usage.GPUs} order="GPU" />}
     </Card>
   );
 }
