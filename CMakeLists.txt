@@ -35,6 +35,7 @@ add_subdirectory(lib/ports)
 add_subdirectory(lib/rpc)
 add_subdirectory(lib/sqlite)
 add_subdirectory(plugin-sdk/shim)
+add_subdirectory(agent/init)
 add_subdirectory(agent/logd)
 add_subdirectory(plugin-sdk)
 add_subdirectory(adopt)
@@ -75,7 +76,7 @@ add_custom_target(drover_fuzz_targets DEPENDS ${fuzz_targets})
 # What is installed, without the tests: what `drover-up` builds.
 get_property(plugins GLOBAL PROPERTY DROVER_PLUGINS)
 add_custom_target(drover_product DEPENDS drover drover-shim drover-logd drover-confined drover-adopt drover-probe drover-purge
-  ${plugins})
+  drover-init ${plugins})
 if(TARGET drover_sdk_bundle)  # installed as well, so `cmake --install` needs it
   add_dependencies(drover_product drover_sdk_bundle)
 endif()

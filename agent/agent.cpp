@@ -98,7 +98,9 @@ Status ClientAgent::Impl::start() {
                       .prober = &prober_,
                       .volume_monitor = volume_monitor_.get(),
                       .gpus = gpus_.get(),
-                      .node_check = node_check_.get()});
+                      .node_check = node_check_.get(),
+                      .libexec_dir = options_.libexec_dir,
+                      .device_stats = [this] { return devices_->stats(); }});
     registry_ = std::make_unique<AllocRegistry>(*runner_deps_, collect_rules(client_),
                                                 [this](std::unique_ptr<model::Allocation> update) {
                                                     metrics_->reported(*update);

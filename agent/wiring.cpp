@@ -71,6 +71,10 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
         {.name = "log_output",
          .make = inject(make_log_output_hook, std::ref(agent.pool), agent.node, agent.logd_binary),
          .awaits = "the volume of logs.output"},
+        {.name = "init",
+         .make = inject(make_init_hook, credentials, agent.libexec_dir),
+         .awaits = "the run's environment"},
+        {.name = "usage", .make = inject(make_usage_hook, agent.device_stats)},
         {.name = "device_health", .make = inject(make_device_health_hook, agent.device_fault)},
         {.name = "services", .make = inject(make_services_hook, std::ref(agent.services), agent.tokens)},
     };

@@ -5,6 +5,7 @@
 #include "agent/alloc/alloc_runner.h"
 #include "agent/alloc/hooks/factories.h"
 #include "agent/task/hooks/factories.h"
+#include "agent/task/hooks/init_hook.h"
 
 namespace drover::agent {
 
@@ -43,6 +44,8 @@ struct AgentComponents {
     VolumeMonitor* volume_monitor = nullptr;  // without it, host volumes are neither checked nor prepared
     GpuMonitor* gpus = nullptr;               // without these two, no check runs between allocations
     NodeCheck* node_check = nullptr;
+    std::string libexec_dir = {};  // these two are needed only for tasks with an `init` block
+    DeviceStatsSource device_stats = {};
 };
 
 // Builds the dependencies of the allocation runners. The result must be destroyed before `agent.io`.

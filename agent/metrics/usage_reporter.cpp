@@ -3,19 +3,13 @@
 
 #include <optional>
 
+#include "agent/devices/gpu_statistic.h"
 #include "proto/model/node.pb.h"
 
 namespace drover::agent {
 namespace {
 
 constexpr int64_t kGpuBusyPercentMin = 5;
-
-std::optional<int64_t> gpu_statistic(const model::DeviceStats& device, const std::string& name) {
-    const auto& values = device.stats().attributes();
-    const auto found = values.find(name);
-    if (found == values.end() || !found->second.has_int_numerator_val()) return std::nullopt;
-    return found->second.int_numerator_val();
-}
 
 }  // namespace
 
@@ -36,8 +30,8 @@ model::NodeReport UsageReporter::sample(const std::vector<model::DeviceGroupStat
         for (const auto& [id, device] : group.instance_stats()) {
             auto& gpu = *report.add_gpus();
             gpu.set_id(id);
-            if (const auto memory = gpu_statistic(device, "Memory state")) gpu.set_memory_mb(*memory);
-            if (const auto percent = gpu_statistic(device, "GPU utilization")) gpu.set_percent(*percent);
+            if (const auto memory = gpu_statistic(device, kGpuMemoryStatistic)) gpu.set_memory_mb(*memory);
+            if (const auto percent = gpu_statistic(device, kGpuPercentStatistic)) gpu.set_percent(*percent);
             if (!gpu.has_percent() || gpu.percent() >= kGpuBusyPercentMin) continue;
             still_idle[id] = idle_since_.try_emplace(id, mono_ns).first->second;
             gpu.set_idle_ns(mono_ns - still_idle[id]);

@@ -11,6 +11,7 @@
 #include "agent/remote/session_handle.h"
 #include "base/fd.h"
 #include "base/strings.h"
+#include "model/status.h"
 #include "net/netns.h"
 #include "proto/model/model.pb.h"
 
@@ -149,8 +150,14 @@ Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::s
     const auto inside = [&](int64_t at) {
         return PortTarget{netns, {"127.0.0.1", "::1"}, static_cast<uint16_t>(at)};
     };
-    const auto on_node = [](const model::PortMapping& given) {
-        return PortTarget{"", {given.host_ip()}, static_cast<uint16_t>(given.value())};
+    // A notebook listens on loopback by default. A run on the host's network can reach that anyway.
+    const auto* group = model::find_group(alloc.job(), alloc.task_group());
+    const bool on_host =
+        netns.empty() && group && std::ranges::all_of(group->tasks(), &model::Task::has_init);
+    const auto on_node = [&](const model::PortMapping& given) {
+        PortTarget target{"", {given.host_ip()}, static_cast<uint16_t>(given.value())};
+        if (on_host) target = {"", {given.host_ip(), "127.0.0.1"}, target.port};
+        return target;
     };
     const auto all = allocated_ports(alloc);
     for (const auto& given : all)

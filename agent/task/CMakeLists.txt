@@ -8,6 +8,7 @@ drover_room(NAME agent_task_machine ROOM agent PCH FULL DEPS base model LIBS dro
     task_machine_retry.cpp
     task_machine_shutdown.cpp
     task_machine_stop.cpp
+    task_machine_usage.cpp
     task_spec.cpp
 )
 drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
@@ -37,6 +38,8 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup fingerprint tem
     hooks/env_hook.cpp
     hooks/host_volumes_hook.cpp
     hooks/identity_hook.cpp
+    hooks/init_hook.cpp
+    hooks/init_setup.cpp
     hooks/isolation_hook.cpp
     hooks/log_output_hook.cpp
     hooks/logs_hook.cpp
@@ -49,6 +52,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup fingerprint tem
     hooks/task_sources.cpp
     hooks/templates_hook.cpp
     hooks/tokens_hook.cpp
+    hooks/usage_hook.cpp
     hooks/user_hook.cpp
     hooks/validate_hook.cpp
     hooks/volumes_hook.cpp

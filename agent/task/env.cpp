@@ -2,6 +2,7 @@
 #include "agent/task/env.h"
 
 #include "base/clock.h"
+#include "base/number_list.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/status.h"
@@ -141,7 +142,7 @@ void add_gang(TaskEnv& env, const EnvInput& in) {
     for (const auto& [label, port] : gang.members(0).ports())
         name_after(env, "DROVER_GANG_LEADER_PORT_", label, std::to_string(port));
     if (gang.members_size() < gang.size()) return;
-    std::vector<std::string> ips;
+    std::vector<std::string> ips, names;
     std::map<std::string, std::vector<std::string>> addresses;
     for (const auto& member : gang.members()) {
         for (const auto& [label, port] : member.ports()) {
@@ -149,9 +150,25 @@ void add_gang(TaskEnv& env, const EnvInput& in) {
             addresses[label][ips.size()] = address(member.address(), port);
         }
         ips.push_back(member.address());
+        names.push_back(member.node_name());
     }
     env.env["DROVER_GANG_IPS"] = join(ips, ",");
+    if (in.task.has_init()) env.env["DROVER_GANG_NODES"] = join(names, ",");
     for (const auto& [label, list] : addresses) name_after(env, "DROVER_GANG_ADDRS_", label, join(list, ","));
+}
+
+void add_run(TaskEnv& env, const EnvInput& in) {
+    const auto index =
+        static_cast<uint64_t>(in.group.has_max_concurrent() ? model::alloc_index(in.alloc.name()) : 0);
+    if (in.group.has_max_concurrent()) {
+        const auto values = parse_number_list(in.group.array_values());
+        env.env["DROVER_ARRAY_VALUE"] =
+            values && index < values->size() ? std::to_string((*values)[index]) : std::to_string(index);
+    }
+    if (!in.task.has_init()) return;
+    env.env["DROVER_RUN_NUMBER"] = std::to_string(in.alloc.job().run_number());
+    env.env["DROVER_INDEX_NUMBER"] = std::to_string(in.alloc.job().run_number() + index);
+    env.env["DROVER_RESTART_COUNT"] = std::to_string(in.alloc.earlier_attempts());
 }
 
 std::map<std::string, std::string> merged_meta(const EnvInput& in) {
@@ -221,6 +238,7 @@ TaskEnv build_env(const EnvInput& in) {
     add_resources(out.env, in);
     add_ports(out, in);
     add_gang(out, in);
+    add_run(out, in);
     if (in.deadline_ns != 0) out.env["DROVER_DEADLINE"] = std::to_string(in.deadline_ns / kSecond);
     for (const auto& [key, value] : merged_meta(in)) {
         const std::string text = interpolate(value, out);

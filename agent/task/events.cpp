@@ -270,7 +270,7 @@ model::TaskEvent as_device_fault(model::TaskEvent event, bool batch) {
 
 model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause) {
     return as_interruption(
-        not_restarting(now_ns, fmt::format("{}, and the group has requeue = false", cause)));
+        not_restarting(now_ns, fmt::format("{}, so the group's requeue setting applies", cause)));
 }
 
 model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns) {

@@ -78,6 +78,8 @@ class Control final : public TaskControl {
     const std::shared_ptr<TaskContext>& context() const override { return context_; }
     const client::TaskRecord& record() const override { return record_; }
     void emit_event(model::TaskEvent) override {}
+    void add_usage(const model::RunUsage&) override {}
+    int64_t deadline() const override { return 0; }
     void health_changed() override {}
     void restart(const std::string&, bool) override {}
     void signal(const std::string&, const std::string&, std::function<void(Status)>) override {}

@@ -379,7 +379,8 @@ void TaskMachine::decide() {
         show(events::interrupted(tick_.now_ns, spec_.requeue));
         return end_for_shutdown();
     }
-    if (lost && !success && !spec_.requeue && !record_.start_failed())
+    const bool exit_unknown = record_.exit().exit_code() == -1 && !record_.exit().error().empty();
+    if ((lost || exit_unknown) && !success && !spec_.requeue && !record_.start_failed())
         return fail_without_requeue("The task was lost, for example in a reboot");
     const EndKind end = record_.unrecoverable() ? EndKind::Unrecoverable
                         : success               ? EndKind::Success
@@ -441,15 +442,6 @@ void TaskMachine::on(const task_event::Note& note) {
     show(note.event);
     persist();
     actions_.emplace_back(task_action::Report{});
-}
-
-void TaskMachine::on(const task_event::OomKills& kills) {
-    // The restart policy's decision must directly follow the exit in the events.
-    if (record_.phase() != client::RUNNING && record_.phase() != client::STOPPING) return;
-    if (kills.task_id != record_.task_id() || kills.count <= record_.oom_kills()) return;
-    const uint64_t added = kills.count - record_.oom_kills();
-    record_.set_oom_kills(kills.count);
-    on(task_event::Note{events::out_of_memory(tick_.now_ns, added, kills.node_out_of_memory)});
 }
 
 void TaskMachine::on(const task_event::Remember& remember) {

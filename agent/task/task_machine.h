@@ -154,6 +154,9 @@ struct Reachability {  // as the driver reports it for a task that it holds
     std::string task_id;
     std::string error;  // empty if the task is reachable
 };
+struct Used {  // since the last such event
+    model::RunUsage more;
+};
 struct Remember {  // what a hook wants to find again
     std::string hook;
     std::string what;
@@ -173,7 +176,7 @@ using TaskInput =
                  task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort,
                  task_event::NodeShutdown, task_event::Interrupt, task_event::Unreachable, task_event::Listed,
                  task_event::DestroyFailed, task_event::AllowAbandon, task_event::Reachability,
-                 task_event::ForbidStart, task_event::Preempted, task_event::OomKills>;
+                 task_event::ForbidStart, task_event::Preempted, task_event::OomKills, task_event::Used>;
 
 // ---- actions, to be performed in order
 
@@ -305,6 +308,7 @@ class TaskMachine {
     void on(const task_event::Reachability&);
     void on(const task_event::OomKills&);
     void on(const task_event::Remember&);
+    void on(const task_event::Used&);
     void on(const task_event::Abort&);
     void on(const task_event::NodeShutdown&);
     void on(const task_event::Interrupt&);

@@ -211,7 +211,7 @@ TaskContext TaskRunner::make_context(sdk::Capabilities capabilities) const {
         .dynamic_user = user_ ? user_->id() : 0,
         .network = network_,
         .shared_cpus = deps_.cores->now(),
-        .deadline_ns = deadline_ ? deadline_() : 0,
+        .deadline_ns = deadline(),
         .owner = {},
         .env = {},
         .config = {},
@@ -298,6 +298,7 @@ void TaskRunner::decode_config() {
     auto found = driver();
     if (!found) return setup_failed(events::driver_failure(unix_now(), found.error().message()), Retry::No);
     auto config = std::shared_ptr<const model::MapValue>(alloc_, &task_->config());
+    if (hook_context_->driver_config) config = std::move(hook_context_->driver_config);
     (*found)->decode_config(
         config, [context = hook_context_] { return hcl_variables(context->env); },
         on_strand([context = hook_context_](TaskRunner& self, Result<std::string> result) {

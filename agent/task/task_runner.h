@@ -111,6 +111,8 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     const std::shared_ptr<TaskContext>& context() const override { return hook_context_; }
     const client::TaskRecord& record() const override { return machine_->record(); }
     void emit_event(model::TaskEvent event) override;
+    void add_usage(const model::RunUsage& more) override { input(task_event::Used{more}); }
+    int64_t deadline() const override { return deadline_ ? deadline_() : 0; }
     void health_changed() override { changed_(); }
     void restart(const std::string& reason, bool counts) override;
     void fail(model::TaskEvent why) override;
@@ -189,6 +191,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void reap_late_start(const std::string& task_id) const;
     void update_reaper();
     void when_connected(std::function<void()> then);
+    bool runs_under_init() const;
     void send_warning(const std::string& signal, bool to_all, std::function<void(const Status&)> done);
     void release_all();
     void log_events();

@@ -47,7 +47,11 @@ TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& 
         std::min(task.has_kill_timeout() ? task.kill_timeout() : kKillTimeoutDefault, kill_timeout_ns_max);
     spec.shutdown_delay_ns = task.shutdown_delay();
     spec.kill_signal = task.kill_signal();
-    spec.requeue = model::allows_requeue(group) || task.lifecycle().hook() == model::kLifecyclePoststop;
+    // Without restarts, a reboot would fail such a run. The servers requeue it instead, with its whole gang.
+    const bool servers_requeue =
+        group.requeue() && spec.restart.attempts == 0 && alloc.job().type() == model::kJobTypeBatch;
+    spec.requeue = (model::allows_requeue(group) && !servers_requeue) ||
+                   task.lifecycle().hook() == model::kLifecyclePoststop;
     spec.stops_when_cut_off =
         group.disconnect().stop_on_client_after() > 0 && task.lifecycle().hook() != model::kLifecyclePoststop;
     return spec;

@@ -3,6 +3,7 @@
 #include "agent/common/failpoint.h"
 #include "agent/host/driver.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/init_setup.h"
 #include "agent/task/task_runner.h"
 #include "base/log.h"
 
@@ -20,6 +21,11 @@ bool signals_all_processes(const model::Task& task) {
 }
 
 }  // namespace
+
+// An older agent starts a task without its init.
+bool TaskRunner::runs_under_init() const {
+    return task_->has_init() && !read_init_file(make_context({}), init::kSettingsFile).empty();
+}
 
 void TaskRunner::perform(const task_action::StopTask& action) {
     const auto stop = [this, action](const std::string& signal) {
@@ -39,6 +45,7 @@ void TaskRunner::perform(const task_action::StopTask& action) {
             }));
         failpoint("stop_sent");
     };
+    if (runs_under_init()) return stop(init::kStopRequestName);
     const auto found = driver();
     if (!found || !signals_all_processes(*task_)) return stop(action.signal);
     // Many programs take a second signal as a demand to exit without cleaning up.

@@ -3,6 +3,7 @@
 #include "agent/task/events.h"
 #include "agent/task/task_runner.h"
 #include "base/clock.h"
+#include "base/sys/init_wire.h"
 #include "plugin-sdk/process/signal_all.h"
 
 namespace drover::agent {
@@ -18,6 +19,7 @@ void TaskRunner::warn(const std::string& signal, const std::string& reason, cons
                         : events::driver_message(unix_now(), fmt::format("Cannot send the warning {}: {}",
                                                                          signal, sent.error().message())));
     };
+    if (runs_under_init()) return send_warning(init::kWarnRequestName, false, done);
     (*found)->capabilities(on_strand([signal, done](TaskRunner& self, Result<sdk::Capabilities> able) {
         if (!able) return done(able.error());
         // Drivers that were built without the SDK may replace a signal that they do not know with another.

@@ -279,6 +279,7 @@ plugin "mock" {{
         hooks -= {"csi", "csi_plugin"}  # covered by tests/csi, since they need a CSI plugin
         hooks -= {"connect", "transparent_proxy"}  # covered by tests/e2e/mesh_test.py
         hooks -= {"adoption"}  # covered by tests/migrate, since it needs Nomad
+        hooks -= {"init", "usage"}  # covered by tests/e2e/run_init_test.py, since they need a batch job
         walked = re.findall(r"(?m)^failpoint: hook (\w+) (.*)", agent.log())
         self.assertEqual({hook for hook, _ in walked}, hooks, "the job has to use every hook")
         turns = {"before prestart", "after prestart", "check", "running", "updated", "before_kill", "exited", "stop"}

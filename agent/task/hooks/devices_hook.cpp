@@ -78,7 +78,8 @@ void number_gpus(TaskContext& context) {
         context.config.device_env[name] = given[name] = value;
     };
     // HIP counts within ROCr's list, and also reads CUDA's variable.
-    if (given.contains(rocr) && !given.contains(hip) && !own.contains(hip) && !own.contains(cuda))
+    if (given.contains(rocr) && !given.contains(hip) && !own.contains(hip) &&
+        (!own.contains(cuda) || own.at(cuda) == indexes_for(given[rocr])))
         set(hip, indexes_for(given[rocr]));
     if (!given.contains(cuda) || !sees_only_own_devices(context) || given.contains(kMpsPipes) ||
         given[cuda].find("MIG-") != std::string::npos)

@@ -28,6 +28,8 @@ class TaskRecord;
 }
 namespace drover::model {
 class AllocatedDeviceResource;
+class MapValue;
+class RunUsage;
 class TaskEvent;
 }  // namespace drover::model
 namespace drover::ports {
@@ -69,7 +71,8 @@ struct TaskContext {
     sdk::DeviceReservation devices;  // all of the task's, as they went into `config`
     std::shared_ptr<const void> api_socket = {};  // open as long as this is held
 
-    std::map<std::string, sdk::UserAccount> accounts = {};  // those of users_to_resolve() that exist
+    std::map<std::string, sdk::UserAccount> accounts = {};      // those of users_to_resolve() that exist
+    std::shared_ptr<const model::MapValue> driver_config = {};  // replaces the task's `config` block
 
     bool logs_disabled() const;
     bool has_own_root() const;     // it sees /alloc, /local and /secrets, not the host's paths
@@ -101,7 +104,9 @@ class TaskControl {
     virtual const std::shared_ptr<TaskContext>& context() const = 0;
     virtual const client::TaskRecord& record() const = 0;
     virtual void emit_event(model::TaskEvent event) = 0;
-    virtual void health_changed() = 0;  // re-evaluates deployment health after a check result changed
+    virtual void add_usage(const model::RunUsage& more) = 0;
+    virtual int64_t deadline() const = 0;  // of the current time limit, in Unix ns; 0 without one
+    virtual void health_changed() = 0;     // re-evaluates deployment health after a check result changed
     // Restarts the task if it is running. With `counts`, the restart policy treats this as a failure.
     virtual void restart(const std::string& reason, bool counts) = 0;
     // Signals the task. Its event shows `reason`.
