@@ -30,6 +30,7 @@ drover_room(NAME cli PCH FULL
     framework/man_pages.cpp
     framework/namespace_hint.cpp
     framework/node_lookup.cpp
+    framework/own_task.cpp
     framework/spec_file.cpp
     framework/support.cpp
     job/deployment_commands.cpp
@@ -163,6 +164,7 @@ drover_room(NAME cli_submit ROOM cli PCH FULL
     submit/run_job_file.cpp
     submit/run_output.cpp
     submit/run_spec.cpp
+    submit/run_submission.cpp
     submit/run_watcher.cpp
     submit/submit_command.cpp
     submit/terminal_session.cpp
@@ -170,6 +172,31 @@ drover_room(NAME cli_submit ROOM cli PCH FULL
   DEPS base proto model hcl jobspec ports api
   LIBS drover_cli)
 target_link_libraries(drover_cli PUBLIC drover_cli_submit)
+
+# Slurm's commands.
+drover_room(NAME cli_slurm ROOM cli PCH FULL
+  SRCS
+    slurm/columns.cpp
+    slurm/commands.cpp
+    slurm/job_control.cpp
+    slurm/job_fields.cpp
+    slurm/job_lists.cpp
+    slurm/job_request.cpp
+    slurm/job_rows.cpp
+    slurm/job_shape.cpp
+    slurm/option_table.cpp
+    slurm/options.cpp
+    slurm/sbatch.cpp
+    slurm/sinfo.cpp
+    slurm/srun.cpp
+    slurm/step.cpp
+    slurm/step_channel.cpp
+    slurm/step_plan.cpp
+    slurm/step_relay.cpp
+    slurm/step_worker.cpp
+  DEPS base proto model ports api
+  LIBS drover_cli)
+target_link_libraries(drover_cli PUBLIC drover_cli_slurm)
 
 # Imports Nomad's snapshots.
 drover_room(NAME cli_import ROOM cli PCH SERVER
@@ -211,13 +238,26 @@ if(TARGET drover_agent AND TARGET drover_server-lite)
   drover_use_pch(drover FULL PRIVATE)
   set_target_properties(drover PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
   install(TARGETS drover RUNTIME DESTINATION bin)
+  file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/libexec/drover/slurm)
+  foreach(command sacct sacctmgr sbatch scancel scontrol sinfo squeue srun)
+    file(CREATE_LINK ../../../bin/drover ${CMAKE_BINARY_DIR}/libexec/drover/slurm/${command} SYMBOLIC)
+  endforeach()
+  install(DIRECTORY ${CMAKE_BINARY_DIR}/libexec/drover/slurm DESTINATION libexec/drover)
 endif()
 
 drover_test(NAME cli_exec_terminal PCH FULL SRCS framework/exec_terminal_test.cpp testing/main.cpp DEPS cli)
 drover_test(NAME cli_flags PCH FULL SRCS flags_test.cpp testing/main.cpp DEPS cli)
 drover_test(NAME cli_status PCH FULL SRCS framework/error_text_test.cpp framework/node_lookup_test.cpp job/follow_test.cpp
   status_test.cpp testing/main.cpp DEPS cli api)
-drover_test(NAME cli_submit PCH FULL SRCS submit/submit_test.cpp testing/main.cpp DEPS cli api)
+drover_test(NAME cli_submit PCH FULL SRCS slurm/slurm_test.cpp submit/submit_test.cpp testing/main.cpp DEPS cli api)
+drover_fuzz(NAME slurm_options DEPS base LIBS re2
+  SRCS
+    slurm/columns.cpp
+    slurm/job_shape.cpp
+    slurm/option_table.cpp
+    slurm/options.cpp
+    slurm/options_fuzz.cpp
+)
 drover_test(NAME cli_golden PCH FULL LABEL golden SRCS golden_test.cpp output_golden_test.cpp reference_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_var PCH FULL SRCS var/var_test.cpp testing/main.cpp DEPS cli api server-lite)
 drover_test(NAME cli_access PCH FULL LABEL golden SRCS authorization_test.cpp testing/main.cpp ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp DEPS cli api acl server-lite jobspec)

@@ -7,6 +7,7 @@
 #include "base/sys/standard_fds.h"
 #include "base/version.h"
 #include "cli/framework/command.h"
+#include "cli/slurm/commands.h"
 
 // Before what other libraries open when they are loaded: it would get these numbers.
 __attribute__((constructor(101))) static void open_standard_fds() {
@@ -17,5 +18,8 @@ int main(int argc, char** argv) {
     drover::build_revision = DROVER_REVISION;
     std::signal(SIGPIPE, SIG_IGN);
     auto streams = drover::cli::process_streams();
-    return drover::cli::run_command_line({argv + 1, argv + argc}, streams);
+    std::vector<std::string> words(argv + 1, argv + argc);
+    if (drover::cli::slurm::is_command(program_invocation_short_name))
+        words.insert(words.begin(), {"slurm", program_invocation_short_name});
+    return drover::cli::run_command_line(words, streams);
 }

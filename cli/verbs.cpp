@@ -74,6 +74,7 @@ std::vector<Command> setup_consul_commands();
 std::vector<Command> setup_vault_commands();
 std::vector<Command> simulate_commands();
 std::vector<Command> snapshot_commands();
+std::vector<Command> slurm_commands();
 std::vector<Command> submit_commands();
 std::vector<Command> tls_commands();
 std::vector<Command> top_commands();
@@ -154,6 +155,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     setup_vault_commands,
     simulate_commands,
     snapshot_commands,
+    slurm_commands,
     submit_commands,
     tls_commands,
     top_commands,

@@ -14,6 +14,7 @@
 #include "base/fd.h"
 #include "base/strings.h"
 #include "cli/alloc/alloc_pick.h"
+#include "cli/alloc/alloc_port_forward.h"
 #include "cli/alloc/alloc_stream.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
@@ -67,7 +68,7 @@ Status check_forwarded_port(api::Client& client, const std::string& alloc_id, co
 // Relays one TCP connection. Each direction has one chunk in flight and is closed independently.
 class ForwardedConnection {
  public:
-    Status run(UniqueFd accepted, const api::ClientOptions& options, const std::string& alloc_id,
+    Status run(UniqueFd accepted, const api::ClientOptions& options, const FindForwardTarget& find_target,
                const std::string& port) {
         boost::system::error_code error;
         socket_.assign(boost::asio::ip::tcp::v4(), accepted.get(), error);
@@ -77,6 +78,7 @@ class ForwardedConnection {
         // Close with a TCP reset on failure, so that a truncated response does not look complete.
         socket_.set_option(boost::asio::socket_base::linger(true, 0), error);
         DROVER_TRY(auto client, api::Client::create(options));
+        DROVER_TRY(const auto alloc_id, find_target(client));
         DROVER_TRY(call_, api::ExecCall::open(client, alloc_id, "port-forward", {{"port", port}}, io_));
         read_local();
         DROVER_CHECK(
@@ -119,8 +121,9 @@ class ForwardedConnection {
 };
 
 // Accepts connections until a signal terminates the process.
-[[noreturn]] void accept_forwarded(Invocation& in, const api::ClientOptions& options,
-                                   const std::string& alloc_id, const std::vector<ForwardedPort>& all) {
+[[noreturn]] void accept_forwarded(const Streams& io, const api::ClientOptions& options,
+                                   const FindForwardTarget& find_target,
+                                   const std::vector<ForwardedPort>& all) {
     std::atomic<size_t> open = 0;
     std::vector<pollfd> waits;
     for (const auto& port : all) waits.push_back({port.listener.get(), POLLIN, 0});
@@ -139,9 +142,11 @@ class ForwardedConnection {
             ++open;
             std::thread([&, to = &port, accepted = std::move(accepted)]() mutable {
                 const auto status =
-                    ForwardedConnection().run(std::move(accepted), options, alloc_id, to->remote);
+                    ForwardedConnection().run(std::move(accepted), options, find_target, to->remote);
                 if (!status)
-                    fail(in, "Error forwarding a connection to port {}: {}", to->remote, status.error());
+                    io.error_line(fmt::format("Error forwarding a connection to port {}: {}", to->remote,
+                                              status.error()),
+                                  &status.error());
                 --open;
             }).detach();
         }
@@ -168,10 +173,19 @@ int alloc_port_forward(Invocation& in) {
     for (const auto& port : all)
         in.io.line(fmt::format("Forwarding 127.0.0.1:{} to port {} of allocation {}", port.local, port.remote,
                                quoted(limit_id(alloc->id(), id_length(in)))));
-    accept_forwarded(in, client->options(), alloc->id(), all);
+    accept_forwarded(
+        in.io, client->options(), [&](api::Client&) { return alloc->id(); }, all);
 }
 
 }  // namespace
+
+Status forward_in_background(const Streams& io, const api::ClientOptions& options, uint16_t local,
+                             const std::string& label, FindForwardTarget find_target) {
+    std::vector<ForwardedPort> all;
+    DROVER_CHECK(listen_for(all.emplace_back(ForwardedPort{local, label, {}})));
+    std::thread(accept_forwarded, io, options, std::move(find_target), std::move(all)).detach();
+    return {};
+}
 
 std::vector<Command> alloc_port_forward_commands() {
     return {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // gang hosts, gang exec: a host file and a remote shell for launchers such as mpirun. Both run inside a gang
 // member, and take all they need from the task's environment.
-#include <fcntl.h>
-
 #include <csignal>
 #include <cstdlib>
 #include <thread>
@@ -12,6 +10,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/alloc/alloc_exec.h"
+#include "cli/framework/own_task.h"
 #include "cli/framework/support.h"
 #include "cli/job/plain_error.h"
 #include "model/status.h"
@@ -24,13 +23,9 @@ constexpr std::string_view kRankHostPrefix = "rank-";
 constexpr int kExitGangExecFailed = 255;  // as ssh, so that launchers can tell it from the command's failure
 constexpr int64_t kMemberWaitNs = 30 * kMinute;
 
-std::string task_variable(const char* name) {
-    const char* value = std::getenv(name);
-    return value ? value : "";
-}
-
 Result<int64_t> own_gang_size() {
-    if (const auto size = parse_int(task_variable("DROVER_GANG_SIZE")); size && *size > 0) return *size;
+    if (const auto size = parse_int(environment_variable("DROVER_GANG_SIZE")); size && *size > 0)
+        return *size;
     return make_error(Code::FailedPrecondition,
                       "DROVER_GANG_SIZE is not set: run this command in a task whose group is in a gang");
 }
@@ -41,19 +36,6 @@ Result<int64_t> parse_gang_rank(std::string_view host) {
     if (rank && *rank >= 0 && *rank < size) return *rank;
     return make_error(Code::InvalidArgument, "no member {:?} in this gang: expected rank-0 to rank-{}", host,
                       size - 1);
-}
-
-// The socket's own path can be too long to connect to, so it is reached through the open directory.
-Result<api::Client> task_api_client(const UniqueFd& secrets_dir) {
-    api::ClientOptions options;
-    const auto dir = fmt::format("/proc/self/fd/{}", secrets_dir.get());
-    options.address = fmt::format("unix://{}/api.sock", dir);
-    options.namespace_name = task_variable("NOMAD_NAMESPACE");
-    options.token = trim(read_file(dir + "/nomad_token").value_or(task_variable("NOMAD_TOKEN")));
-    if (options.token.empty())
-        return make_error(Code::FailedPrecondition,
-                          "the task has no workload identity token: add `identity {{ env = true }}` to it");
-    return api::Client::create(std::move(options));
 }
 
 // Retries while the agent restarts or the servers have no leader.
@@ -76,7 +58,7 @@ struct GangPeer {
 // Prefers the task that has the caller's name, then the leader task.
 Result<GangPeer> peer_of_rank(const model::Allocation& own, int64_t rank) {
     const auto* own_group = model::find_group(own.job(), own.task_group());
-    const auto own_task = task_variable("NOMAD_TASK_NAME");
+    const auto own_task = environment_variable("NOMAD_TASK_NAME");
     int64_t index = rank;
     for (const auto& group : own.job().task_groups()) {
         if (!own_group || group.gang() != own_group->gang()) continue;
@@ -121,15 +103,10 @@ Result<std::string> await_peer(api::Client& client, const std::string& job_id, c
 
 Result<int> exec_in_gang(Invocation& in) {
     DROVER_TRY(const int64_t rank, parse_gang_rank(in.args[0]));
-    const auto secrets_path = task_variable("NOMAD_SECRETS_DIR");
-    const UniqueFd secrets_dir(::open(secrets_path.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-    if (secrets_dir.get() < 0)
-        return make_error(Code::NotFound,
-                          "cannot open NOMAD_SECRETS_DIR ({:?}), which has the task API socket",
-                          secrets_path);
-    DROVER_TRY(auto client, task_api_client(secrets_dir));
+    DROVER_TRY(auto task_api, open_task_api());
+    auto& client = task_api.client;
     const int64_t deadline = mono_now() + kMemberWaitNs;
-    const auto own_path = "/v1/allocation/" + api::escape_segment(task_variable("NOMAD_ALLOC_ID"));
+    const auto own_path = "/v1/allocation/" + api::escape_segment(environment_variable("NOMAD_ALLOC_ID"));
     DROVER_TRY(const auto reply, get_until(client, own_path, {}, deadline));
     model::Allocation own;
     DROVER_CHECK(model::json::decode(reply.body, own));
@@ -138,6 +115,8 @@ Result<int> exec_in_gang(Invocation& in) {
     DROVER_TRY(request.alloc_id, await_peer(client, own.job_id(), peer, deadline));
     request.task = peer.task;
     request.command = {"/bin/sh", "-c", join(std::vector(in.args.begin() + 1, in.args.end()), " ")};
+    if (!environment_variable("DROVER_INIT").empty())
+        request.command.insert(request.command.begin(), {"/bin/sh", "-c", kWithRunEnvironment, "sh"});
     return exec_with_streams(client, request, in.io);
 }
 

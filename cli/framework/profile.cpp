@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/files.h"
+#include "cli/framework/own_task.h"
 #include "model/json/json.h"
 #include "proto/model/value.pb.h"
 
@@ -86,8 +87,12 @@ Status apply_profile(api::ClientOptions& options) {
     if (!loaded || !*loaded) return {};
     const Profile& profile = **loaded;
     if (!options.address.empty() && !is_same_origin(options.address, profile.address)) return {};
+    // In a run, NOMAD_TOKEN is the task's identity, which the user has not chosen.
+    const bool has_task_token =
+        options.address.empty() && !profile.token.empty() && !environment_variable("DROVER_INIT").empty() &&
+        !environment_variable("NOMAD_UNIX_ADDR").empty() && environment_variable("DROVER_TOKEN").empty();
     options.address = profile.address;
-    if (options.token.empty()) options.token = profile.token;
+    if (options.token.empty() || has_task_token) options.token = profile.token;
     if (options.tls.ca_file.empty() && options.tls.ca_dir.empty()) {
         if (!profile.ca_file.empty() && ::access(profile.ca_file.c_str(), F_OK) != 0 && errno == ENOENT)
             return make_error(

@@ -11,6 +11,7 @@
 #include "cli/framework/profile.h"
 #include "cli/output/go_template.h"
 #include "proto/model/model.pb.h"
+#include "proto/model/run.pb.h"
 
 namespace drover::cli {
 namespace {
@@ -213,6 +214,9 @@ std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const st
         fail(in, "{}: {}", lead, jobs.error());
         return std::nullopt;
     }
+    if (model::Run run; jobs->empty() && parse_uint(prefix) &&
+                        client.get_message("/v1/run/" + prefix, run, {{"brief", "true"}}) && !run.archived())
+        return JobName{run.job_id(), run.namespace_(), true};
     if (jobs->empty()) {
         fail(in, "No job(s) with prefix or ID {} found", quoted(prefix));
         warn_of_unknown_namespace(in, client);

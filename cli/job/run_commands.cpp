@@ -7,6 +7,7 @@
 
 #include "cli/framework/follow.h"
 #include "cli/framework/namespace_hint.h"
+#include "cli/framework/own_task.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/outage.h"
@@ -20,9 +21,6 @@
 
 namespace drover::cli {
 
-namespace {
-
-// Returns the only run whose ID begins with `prefix`, including garbage-collected ones.
 Result<model::Run> find_run_by_prefix(api::Client& client, const std::string& prefix, int64_t now) {
     constexpr size_t kMatchesReadMax = 1000, kMatchesShownMax = 20;
     auto runs = get_list<model::Run>(client, "/v1/runs",
@@ -43,8 +41,6 @@ Result<model::Run> find_run_by_prefix(api::Client& client, const std::string& pr
     return make_error(Code::AlreadyExists, "Prefix {} matches several runs: type more of the ID\n\n{}",
                       quoted(prefix), runs_table(matches, client.options().namespace_name == "*", now));
 }
-
-}  // namespace
 
 std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, RunRef& ref, bool brief) {
     const auto parsed = parse_run_ref(in.args[0]);
@@ -67,6 +63,7 @@ std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, Ru
                         match->namespace_()),
                    std::nullopt;
     }
+    if (run && parse_uint(ref.job_id)) ref.job_id = run->job_id();
     if (run) return std::move(*run);
     fail(in, "Error reading the run: {}", plain_error(run.error()));
     if (unknown()) warn_of_unknown_namespace(in, client);
@@ -84,15 +81,36 @@ int show_run(Invocation& in, api::Client& client) {
     if (wants_data(in)) return print_data(in, model::json::encode(*run));
     KeyValues pairs = {{"ID", run->job_id()}, {"Namespace", run->namespace_()}};
     std::ranges::move(run_facts(*run), std::back_inserter(pairs));
+    if (!run->name().empty()) pairs.emplace_back("Name", run->name());
     pairs.emplace_back("Submitted", format_time(run->submit_time()));
     if (run->ended()) pairs.emplace_back("Ended", format_time(run->finish_time()));
     in.io.line(key_values(pairs) + "\n\n" + indexes_table(*run, in.on("verbose")));
+    if (!run->usage().gpus().empty()) in.io.line("\n" + gpu_usage_table(*run));
     if (run->counts().contains(std::string(model::kRunWaiting)))
         if (const auto lines = queue_explanation(client, run->namespace_(), run->job_id(), in.io.clock());
             !lines.empty())
             in.io.line("\n" + join(lines, "\n"));
     if (run->archived()) in.io.line("\nThe job and its logs have been garbage-collected.");
     return kExitOk;
+}
+
+// An older agent ignores the filter.
+Result<std::vector<model::Run>> unfinished_runs(api::Client& client, bool mine) {
+    DROVER_TRY(auto runs,
+               get_list<model::Run>(
+                   client, "/v1/runs",
+                   {{"mine", true_or_false(mine)}, {"unfinished", "true"}, {"per_page", "100000"}}));
+    std::erase_if(runs, std::mem_fn(&model::Run::ended));
+    return runs;
+}
+
+Status add_unfinished_runs(api::Client& client, bool mine, std::vector<model::Run>& runs) {
+    std::set<std::pair<std::string, std::string>> listed;
+    for (const auto& run : runs) listed.emplace(run.namespace_(), run.job_id());
+    DROVER_TRY(auto unfinished, unfinished_runs(client, mine));
+    for (auto& run : unfinished)
+        if (!listed.contains({run.namespace_(), run.job_id()})) runs.push_back(std::move(run));
+    return {};
 }
 
 int list_runs(Invocation& in) {
@@ -107,18 +125,22 @@ int list_runs(Invocation& in) {
     const int64_t limit = in.on("csv") && !in.given("n") ? kExportedRunsMax : in.number("n");
     const auto reply = client->get(
         "/v1/runs", {{"mine", true_or_false(in.on("mine"))}, {"per_page", std::to_string(limit)}});
-    const auto runs =
-        reply ? read_list<model::Run>(reply->body) : Result<std::vector<model::Run>>(reply.error());
+    auto runs = reply ? read_list<model::Run>(reply->body) : Result<std::vector<model::Run>>(reply.error());
     if (!runs) return fail(in, "Error listing runs: {}", plain_error(runs.error()));
     if (wants_data(in)) return print_data(in, reply->body);
     if (runs->empty()) warn_of_unknown_namespace(in, *client);
+    const bool is_cut = std::ssize(*runs) == limit;
+    if (is_cut && !in.given("n"))
+        if (const auto added = add_unfinished_runs(*client, in.on("mine"), *runs); !added)
+            return fail(in, "Error listing runs: {}", plain_error(added.error()));
     if (in.on("csv"))
         for (const auto& line : runs_csv(*runs)) in.io.data_line(line);
     else
         in.io.line(runs->empty() ? "No runs"
                                  : runs_table(*runs, client->options().namespace_name == "*", in.io.clock()));
-    if (std::ssize(*runs) == limit)
-        in.io.warn_line(fmt::format("These are the latest {}; -n lists more.", limit));
+    if (is_cut)
+        in.io.warn_line(fmt::format("These are the latest {}{}; -n lists more.", limit,
+                                    in.given("n") ? "" : ", and all unfinished runs"));
     return kExitOk;
 }
 
@@ -155,8 +177,11 @@ int job_wait(Invocation& in) {
 }
 
 int control_run(Invocation& in) {
-    static const std::map<std::string_view, std::string_view> kDone = {
-        {"hold", "Held"}, {"release", "Released"}, {"retry", "Retrying"}, {"cancel", "Cancelled"}};
+    static const std::map<std::string_view, std::string_view> kDone = {{"hold", "Held"},
+                                                                       {"release", "Released"},
+                                                                       {"retry", "Retrying"},
+                                                                       {"requeue", "Requeued"},
+                                                                       {"cancel", "Cancelled"}};
     auto client = make_client(in);
     RunRef ref;
     const auto run = client ? find_named_run(in, *client, ref, true) : std::nullopt;
@@ -171,6 +196,9 @@ int control_run(Invocation& in) {
     request.set_group(in.text("group"));
     request.mutable_indexes()->Assign(ref.indexes.begin(), ref.indexes.end());
     request.set_all(action == "retry" && in.on("all"));
+    // A script that gives the full ID knows which run it means.
+    const bool is_exact = in.args[0].starts_with(ref.job_id) && !in.io.in_is_terminal;
+    request.set_only_own((action == "cancel" || action == "requeue") && !in.on("force") && !is_exact);
     cluster::RunControlResponse response;
     if (const auto sent =
             client->put_message("/v1/run/" + api::escape_segment(ref.job_id), request, response);
@@ -183,9 +211,39 @@ int control_run(Invocation& in) {
     return kExitOk;
 }
 
+int cancel_runs(Invocation& in) {
+    auto names = in.args;
+    if (names.empty() != in.on("mine")) return usage_error(in, "This command takes either jobs or -mine");
+    if (names.empty()) {
+        auto client = make_client(in);
+        if (!client) return kExitError;
+        const auto runs = unfinished_runs(*client, true);
+        if (!runs) return fail(in, "Error listing runs: {}", plain_error(runs.error()));
+        for (const auto& run : *runs) names.push_back(run.job_id());
+        if (names.empty()) in.io.line("You have no unfinished runs");
+    }
+    int code = kExitOk;
+    for (const auto& name : names) {
+        in.args = {name};
+        code = std::max(code, control_run(in));
+    }
+    return code;
+}
+
+int requeue_run(Invocation& in) {
+    if (!in.args.empty()) return control_run(in);
+    if (environment_variable("NOMAD_ALLOC_ID").empty())
+        return usage_error(in, "Outside a run, this command takes one argument: <job>");
+    const auto requeued = requeue_own_run();
+    return requeued ? kExitOk : fail(in, "Cannot requeue: {}", plain_error(requeued.error()));
+}
+
+constexpr Flag kOthersRun = {"force", kBool, "Allow a run that someone else submitted."};
+constexpr Flag kIndexGroup = {"group", kText, "The group of the indexes, if the job has several."};
+
 Command control_command(std::string_view name, std::string_view synopsis, std::string_view description,
                         std::vector<Flag> flags = {}) {
-    flags.push_back({"group", kText, "The group of the indexes, if the job has several."});
+    flags.push_back(kIndexGroup);
     return {.name = name,
             .synopsis = synopsis,
             .usage = "[options] <job>[[<indexes>]]",
@@ -230,8 +288,23 @@ std::vector<Command> run_commands() {
                         "Without indexes, reruns those that did not succeed. Named indexes, as in sweep[3] "
                         "or sweep[0-9,12], run again even if they succeeded.",
                         {{"all", kBool, "Also run the indexes that succeeded."}}),
-        control_command("job cancel", "Cancels a batch job, or some of its indexes",
-                        "Name indexes as in sweep[3] or sweep[0-9,12]. Without indexes, stops the job."),
+        {.name = "job requeue",
+         .synopsis = "Stops a running batch job, or some of its indexes, and queues it again",
+         .usage = "[options] [<job>[[<indexes>]]]",
+         .description = "The next attempt has a new time limit. Inside a run and without an argument, "
+                        "requeues the caller's index or gang with the task's own identity.",
+         .flags = {kIndexGroup, kOthersRun},
+         .args = {0, 1, "This command takes either no arguments or one: <job>"},
+         .run = requeue_run},
+        {.name = "job cancel",
+         .synopsis = "Cancels batch jobs, or some of their indexes",
+         .usage = "[options] <job>[[<indexes>]]...",
+         .description = "Name indexes as in sweep[3] or sweep[0-9,12]. Without indexes, stops the job.",
+         .flags = {kIndexGroup,
+                   kOthersRun,
+                   {"mine", kBool, "Cancel all of your unfinished runs in the namespace."}},
+         .args = {0, kUnlimitedArgs},
+         .run = cancel_runs},
     };
 }
 

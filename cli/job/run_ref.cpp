@@ -1,38 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/job/run_ref.h"
 
+#include "base/number_list.h"
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "model/json/json.h"
+#include "model/run_usage.h"
 #include "model/runs.h"
 
 namespace drover::cli {
 
 Result<RunRef> parse_run_ref(std::string_view text) {
-    constexpr uint64_t kIndexesMax = 100'000;
     const size_t open = text.rfind('[');
     if (!text.ends_with(']') || open == std::string_view::npos) return RunRef{std::string(text), {}};
-    RunRef ref{std::string(text.substr(0, open)), {}};
-    const auto invalid = [&] {
+    auto indexes = parse_number_list(text.substr(open + 1, text.size() - open - 2));
+    if (open == 0 || !indexes)
         return make_error(Code::InvalidArgument,
                           "invalid run {:?}: expected RUN, RUN[3] or RUN[0-9,12], with at most {} indexes",
-                          text, kIndexesMax);
-    };
-    for (const auto& part : split(text.substr(open + 1, text.size() - open - 2), ',')) {
-        const std::string_view range = part;
-        const size_t dash = range.find('-');
-        const auto first = parse_uint(range.substr(0, dash));
-        const auto last = dash == std::string_view::npos ? first : parse_uint(range.substr(dash + 1));
-        if (!first || !last || *last < *first || *last > INT32_MAX ||
-            *last - *first + ref.indexes.size() >= kIndexesMax)
-            return invalid();
-        for (uint64_t index = *first; index <= *last; ++index)
-            ref.indexes.push_back(static_cast<int64_t>(index));
-    }
-    if (ref.job_id.empty() || ref.indexes.empty()) return invalid();
-    std::ranges::sort(ref.indexes);
-    ref.indexes.erase(std::unique(ref.indexes.begin(), ref.indexes.end()), ref.indexes.end());
-    return ref;
+                          text, kListedNumbersMax);
+    return RunRef{std::string(text.substr(0, open)), std::move(*indexes)};
 }
 
 Result<model::Run> get_run(api::Client& client, const std::string& job_id, bool brief, uint64_t* index,
@@ -57,6 +43,7 @@ Result<model::Run> select_indexes(model::Run run, const std::vector<int64_t>& in
     google::protobuf::RepeatedPtrField<model::RunIndex> all;
     all.Swap(run.mutable_indexes());
     run.clear_counts();
+    run.clear_usage();
     std::vector<bool> found(indexes.size());
     for (const auto& range : all)
         for (auto at = std::ranges::lower_bound(indexes, range.first());
@@ -64,6 +51,7 @@ Result<model::Run> select_indexes(model::Run run, const std::vector<int64_t>& in
             auto& one = *run.add_indexes() = range;
             one.set_first(*at);
             one.set_last(*at);
+            if (one.has_usage()) model::add_run_usage(*run.mutable_usage(), one.usage());
             ++(*run.mutable_counts())[one.status()];
             found[static_cast<size_t>(at - indexes.begin())] = true;
         }
@@ -129,6 +117,16 @@ std::vector<std::pair<std::string, std::string>> run_facts(const model::Run& run
     if (run.has_exit_code()) facts.emplace_back("Exit Code", std::to_string(run.exit_code()));
     if (!run.description().empty()) facts.emplace_back("Reason", run.description());
     facts.emplace_back("Indexes", describe_counts(run));
+    if (run.number() != 0) facts.emplace_back("Run Number", std::to_string(run.number()));
+    if (!run.array_values().empty()) facts.emplace_back("Array Values", run.array_values());
+    if (!run.stopped_by().empty()) facts.emplace_back("Stopped By", run.stopped_by());
+    const auto& usage = run.usage();
+    if (usage.memory_kills() > 0) facts.emplace_back("Memory Kills", std::to_string(usage.memory_kills()));
+    if (usage.cpu_time() > 0) {
+        facts.emplace_back("Peak Memory",
+                           fmt::format("{} of {} MB", usage.peak_memory_mb(), run.memory_mb()));
+        facts.emplace_back("CPU Time", format_duration(usage.cpu_time() / kMillisecond * kMillisecond));
+    }
     return facts;
 }
 

@@ -180,10 +180,13 @@ void show_run_settings(Invocation& in, const model::NamespaceRuns& runs) {
                                       volume.read_only() ? " (read-only)" : ""));
     const int64_t usual = runs.default_time_limit() > 0 ? runs.default_time_limit() : runs.max_time_limit();
     in.io.line("\n" + in.io.bold("Runs"));
-    in.io.line(key_values({{"Shared Volumes", join(volumes, ", ")},
-                           {"Default Time Limit", limit(usual)},
-                           {"Max Time Limit", limit(runs.max_time_limit())},
-                           {"Queue GPU Services", true_or_false(runs.queue_gpu_services())}}));
+    in.io.line(key_values(
+        {{"Shared Volumes", join(volumes, ", ")},
+         {"Default Time Limit", limit(usual)},
+         {"Max Time Limit", limit(runs.max_time_limit())},
+         {"Queue GPU Services", true_or_false(runs.queue_gpu_services())},
+         {"Defaults", runs.defaults().empty() ? "drover" : runs.defaults()},
+         {"Default Disk", runs.default_disk() > 0 ? fmt::format("{} MB", runs.default_disk()) : "<none>"}}));
     if (runs.users().empty()) return;
     std::vector<Row> rows = {{"Token Name", "Unix User"}};
     for (const auto& [token, user] : runs.users()) rows.push_back({token, user});

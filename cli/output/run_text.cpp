@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "base/clock.h"
+#include "base/number_list.h"
 #include "cli/output/csv.h"
 #include "cli/output/format.h"
 
@@ -63,18 +64,36 @@ std::string indexes_table(const model::Run& run, bool verbose) {
                         std::to_string(range.attempts()),
                         or_dash(limit_id(range.alloc_id(), verbose ? kFullId : kShortId)),
                         or_dash(range.node_name()), elapsed_cell(range.start_time(), range.finish_time())});
+    if (const auto values = parse_number_list(run.array_values())) {
+        rows[0].emplace_back("Value");
+        const auto at = [&](int64_t index) {
+            return values->begin() + std::clamp<int64_t>(index, 0, std::ssize(*values));
+        };
+        for (size_t row = 0; row < ranges.size(); ++row)
+            rows[row + 1].push_back(
+                format_number_list({at(ranges[row].first()), at(ranges[row].last() + 1)}));
+    }
     return table(rows) + (omitted > 0 ? fmt::format("\n{} more rows; -verbose shows all", omitted) : "");
 }
 
+std::string gpu_usage_table(const model::Run& run) {
+    std::vector<Row> rows = {{"GPU", "Mean Utilization", "Peak Memory"}};
+    for (const auto& gpu : run.usage().gpus())
+        rows.push_back({gpu.id(), gpu.samples() > 0 ? fmt::format("{:.0f}%", gpu.mean_utilization()) : "-",
+                        fmt::format("{} MiB", gpu.peak_memory_mb())});
+    return table(rows);
+}
+
 std::string runs_table(const std::vector<model::Run>& runs, bool with_namespace, int64_t now_ns) {
-    std::vector<Row> rows = {
-        {"ID", "Namespace", "Submitter", "Status", "Exit Code", "Indexes", "GPUs", "Run Time", "Submitted"}};
+    std::vector<Row> rows = {{"ID", "Namespace", "Submitter", "Status", "Exit Code", "Indexes", "GPUs",
+                              "Run Time", "Submitted", "Number"}};
     for (const auto& run : runs)
         rows.push_back({run.job_id(), run.namespace_(), run.submitter().empty() ? "-" : run.submitter(),
                         run.status(), exit_code_cell(run), std::to_string(index_count(run)),
                         fmt::format("{:g}", run.gpus()),
                         elapsed_cell(run.start_time(), run.ended() ? run.finish_time() : now_ns),
-                        relative_time(run.submit_time(), now_ns)});
+                        relative_time(run.submit_time(), now_ns),
+                        run.number() == 0 ? "-" : std::to_string(run.number())});
     if (!with_namespace)
         for (auto& row : rows) row.erase(row.begin() + 1);
     return table(rows);

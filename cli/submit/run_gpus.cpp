@@ -10,7 +10,9 @@ namespace drover::cli {
 
 // Whole words, so that A10 does not match A100.
 std::string gpu_model_pattern(const RunSpec& spec) {
-    return fmt::format(R"((?i)\b\Q{}\E\b)", spec.gpu_model);
+    const auto pattern = fmt::format(R"((?i)\b\Q{}\E\b)", spec.gpu_model);
+    // Slurm's types have no spaces, as in rtx_4090.
+    return replace_all(pattern, "_", R"(\E[ _-]\Q)");
 }
 
 // A GPU reports less than its nominal size, of which ECC can take a sixteenth.
@@ -18,25 +20,35 @@ int64_t least_gpu_memory_mb(const RunSpec& spec) {
     return spec.gpu_memory_mb - spec.gpu_memory_mb / 14;
 }
 
-bool has_whole_gpus(api::Client& client, const RunSpec& spec, const model::Namespace& ns) {
-    const auto reply = client.get("/v1/nodes", {{"resources", "true"}});
-    if (!reply) return false;
-    const auto nodes = read_list<model::NodeListStub>(reply->body);
+std::string gpu_indexes(int64_t count) {
+    std::string list = "0";
+    for (int64_t index = 1; index < count; ++index) list += "," + std::to_string(index);
+    return list;
+}
+
+void require_compute_cards(api::Client& client, const model::Namespace& ns, RunSpec& spec) {
+    constexpr int64_t kDisplayCardMbMax = 2048;
+    if (spec.gpus == 0) return;
+    const auto nodes = get_list<model::NodeListStub>(client, "/v1/nodes", {{"resources", "true"}});
+    if (!nodes) return;
     const RE2 pattern(gpu_model_pattern(spec));
-    const auto suits = [&](const model::NodeDeviceResource& group) {
-        const auto& attributes = group.attributes();
-        const auto memory = attributes.find("memory");
-        return group.type() == "gpu" && !attributes.contains("kind") &&
-               RE2::PartialMatch(group.name(), pattern) &&
-               (memory == attributes.end() ? 0 : memory->second.int_()) >= least_gpu_memory_mb(spec) &&
-               group.name() != "unknown";
-    };
-    const auto& pool = ns.node_pool_configuration().default_();
-    return nodes && std::ranges::any_of(*nodes, [&](const model::NodeListStub& node) {
-               return node.status() == "ready" &&
-                      (pool == "all" || node.node_pool() == (pool.empty() ? "default" : pool)) &&
-                      std::ranges::any_of(node.node_resources().devices(), suits);
-           });
+    const auto& pool = spec.pool.empty() ? ns.node_pool_configuration().default_() : spec.pool;
+    bool has_small = false, has_large = false;
+    for (const auto& node : *nodes) {
+        if (node.status() != "ready" ||
+            (pool != "all" && node.node_pool() != (pool.empty() ? "default" : pool)))
+            continue;
+        for (const auto& group : node.node_resources().devices()) {
+            const auto& attributes = group.attributes();
+            const int64_t memory_mb = attributes.contains("memory") ? attributes.at("memory").int_() : 0;
+            if (group.type() != "gpu" || attributes.contains("kind") || group.name() == "unknown" ||
+                !RE2::PartialMatch(group.name(), pattern) || memory_mb < least_gpu_memory_mb(spec))
+                continue;
+            spec.whole_gpus = true;
+            if (memory_mb > 0) (memory_mb <= kDisplayCardMbMax ? has_small : has_large) = true;
+        }
+    }
+    if (has_small && has_large && spec.gpu_memory_mb == 0) spec.gpu_memory_mb = kDisplayCardMbMax + 256;
 }
 
 std::string describe_given_gpus(const model::Allocation& alloc) {

@@ -8,10 +8,11 @@ namespace drover::cli {
 
 std::string gpu_model_pattern(const RunSpec& spec);  // a regular expression
 int64_t least_gpu_memory_mb(const RunSpec& spec);
+std::string gpu_indexes(int64_t count);  // "0,1,..."
 
-// Returns true if the namespace's node pool has a whole compute card that suits the run. Returns false if the
-// token may not list nodes.
-bool has_whole_gpus(api::Client& client, const RunSpec& spec, const model::Namespace& ns);
+// Confines the run to whole compute cards, if its node pool has one that suits it and the token may list
+// nodes.
+void require_compute_cards(api::Client& client, const model::Namespace& ns, RunSpec& spec);
 
 // Returns text such as "2 x NVIDIA H100", or "" if the allocation has no GPU.
 std::string describe_given_gpus(const model::Allocation& alloc);

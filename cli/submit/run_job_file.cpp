@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes the job file of `drover submit`. Text from the user passes through HCL and then through the client's
 // interpolation, so it is escaped for both.
+#include <unistd.h>
 #include "base/strings.h"
 #include "cli/submit/run_gpus.h"
 #include "cli/submit/run_spec.h"
@@ -38,8 +39,11 @@ bool may_use_host_network(const model::Namespace& ns) {
 }
 
 std::string run_config_block(const RunSpec& spec, const model::Namespace& ns) {
-    const auto command = spec.tty ? terminal_keeper_command() : spec.command;
+    auto command = spec.session ? terminal_keeper_command() : spec.command;
+    if (spec.init.steps() && spec.nodes > 0) command.insert(command.begin(), {"srun", kGangMemberOption});
     std::string out;
+    if (spec.slurm_defaults && !spec.on_host) out += "readonly_rootfs = true\n";
+    if (spec.slurm_defaults && !spec.image.empty()) out += "volumes = [\"tmp:/tmp\", \"tmp:/var/tmp\"]\n";
     if (!spec.image.empty()) {
         out += fmt::format("image = {}\nentrypoint = [\"\"]\n", literal_config(spec.image));
         // Data loaders pass batches through /dev/shm, which has only 64 MB by default.
@@ -63,13 +67,19 @@ bool node_knows_user(const RunSpec& spec, const model::Namespace& ns) {
     return spec.image.empty() && !users.empty() && std::none_of(users.begin(), users.end(), is_numeric);
 }
 
+// Many programs write a cache to the home directory. The exec driver's default user has none, and an image's
+// may be read-only.
+bool needs_local_home(const RunSpec& spec, const model::Namespace& ns) {
+    return !spec.on_host && ns.runs().users().empty() && (spec.image.empty() || spec.slurm_defaults);
+}
+
 std::string run_env_block(const RunSpec& spec, const model::Namespace& ns) {
     // Python would otherwise buffer its output, because that is not a terminal.
     std::map<std::string, std::string> env = {{"PYTHONUNBUFFERED", R"("1")"}};
-    // The exec driver's default user has no home directory, and many programs write a cache there.
-    if (spec.image.empty() && ns.runs().users().empty()) env["HOME"] = R"("/local")";
+
+    if (needs_local_home(spec, ns)) env["HOME"] = R"("/local")";
     if (!node_knows_user(spec, ns)) env["USER"] = env["LOGNAME"] = literal_field(spec.login);
-    if (spec.nodes > 0) {
+    if (spec.nodes > 0 && !spec.init.steps()) {
         // torchrun reads the defaults of its options from PET_*.
         for (const std::string prefix : {"", "PET_"}) {
             env[prefix + "MASTER_ADDR"] = R"("${DROVER_GANG_LEADER_IP}")";
@@ -78,7 +88,12 @@ std::string run_env_block(const RunSpec& spec, const model::Namespace& ns) {
             env[prefix + "NODE_RANK"] = R"("${DROVER_GANG_RANK}")";
         }
     }
-    if (spec.gpus > 0) env["PET_NPROC_PER_NODE"] = fmt::format(R"("{}")", spec.gpus);
+    if (spec.gpus > 0 && !spec.init.steps()) env["PET_NPROC_PER_NODE"] = fmt::format(R"("{}")", spec.gpus);
+    if (spec.gpus > 0 && spec.slurm_defaults)
+        env["CUDA_VISIBLE_DEVICES"] = hcl::quote(gpu_indexes(spec.gpus));
+    if (spec.forwarded_port != 0)
+        env["PORT"] = env["JUPYTER_PORT"] = fmt::format(R"("${{NOMAD_PORT_{}}}")", kRunPort);
+    for (const auto& [name, value] : spec.node_env) env[name] = fmt::format(R"("{}")", value);
     for (const auto& [name, value] : spec.env) env[name] = literal_field(value);
     std::string out;
     for (const auto& [name, value] : env) out += fmt::format("{} = {}\n", name, value);
@@ -121,14 +136,50 @@ std::string run_resources_block(const RunSpec& spec) {
 
 std::string run_output_value(const RunSpec& spec) {
     const auto path = replace_all(replace_all(spec.output, "%A", "%j"), "%j", spec.id);
-    return replace_all(literal_field(replace_all(path, "%x", spec.name)), "%a", "${NOMAD_ALLOC_INDEX}");
+    return replace_all(literal_field(replace_all(path, "%x", spec.name)), "%a",
+                       spec.array_values.empty() ? "${NOMAD_ALLOC_INDEX}" : "${DROVER_ARRAY_VALUE}");
+}
+
+std::string run_init_block(const RunSpec& spec) {
+    const auto& init = spec.init;
+    std::string out;
+    const auto add = [&](std::string_view key, const std::string& value) {
+        if (!value.empty()) out += fmt::format("{} = {}\n", key, hcl::quote(value));
+    };
+    add("input", init.input());
+    add("output", init.output());
+    add("error", init.error());
+    add("umask", init.umask());
+    add("warn", init.warn());
+    if (init.append()) out += "append = true\n";
+    if (init.steps()) out += "steps = true\n";
+    return out.empty() && spec.for_older_servers ? "" : hcl_block("init", out);
+}
+
+std::string run_gang_block(const RunSpec& spec) {
+    const bool counts_all = spec.slurm_defaults && !spec.session && !spec.init.steps();
+    auto out = fmt::format("completion = \"{}\"\n", !spec.completion.empty() ? spec.completion
+                                                    : counts_all             ? "all"
+                                                                             : "leader");
+    // A script knows only the nodes that it started with, so all members are requeued at once.
+    if (spec.init.steps()) out += hcl_duration("recovery_timeout", kSecond);
+    return hcl_block(R"(gang "run")", out);
 }
 
 std::string run_task_block(const RunSpec& spec, const model::Namespace& ns) {
-    auto out = fmt::format("driver = \"{}\"\n", spec.image.empty() ? "exec" : "oci");
-    out += run_config_block(spec, ns) + run_env_block(spec, ns) + run_resources_block(spec);
-    if (!spec.tty) out += hcl_block("meta", "drover_kill_mode = \"all\"\n");
-    if (spec.nodes > 0) out += hcl_block("identity", "env = true\n");  // for `drover gang exec`
+    auto out = fmt::format("driver = \"{}\"\n", spec.on_host         ? "raw_exec"
+                                                : spec.image.empty() ? "exec"
+                                                                     : "oci");
+    if (spec.on_host && ::geteuid() != 0) out += fmt::format("user = {}\n", literal_field(spec.login));
+    if (spec.slurm_defaults)
+        out += "kill_signal = \"SIGTERM\"\n" + hcl_duration("kill_timeout", 30 * kSecond);
+    out += run_init_block(spec) + run_config_block(spec, ns) + run_env_block(spec, ns) +
+           run_resources_block(spec);
+    if (!spec.session && !spec.init.steps()) out += hcl_block("meta", "drover_kill_mode = \"all\"\n");
+    // For `drover gang exec` and `drover job requeue`.
+    if (spec.nodes > 0 || spec.requeue)
+        out +=
+            hcl_block("identity", spec.nodes > 0 && !spec.slurm_defaults ? "env = true\n" : "file = true\n");
     if (!spec.output.empty()) out += hcl_block("logs", fmt::format("output = {}\n", run_output_value(spec)));
     for (const auto& volume : ns.runs().volumes())
         out +=
@@ -143,8 +194,16 @@ std::string run_group_block(const RunSpec& spec, const model::Namespace& ns) {
     if (spec.nodes > 0) out += fmt::format("count = {}\ngang = \"run\"\n", spec.nodes);
     if (spec.array_size > 0)
         out += fmt::format("count = {}\nmax_concurrent = {}\n", spec.array_size, spec.array_limit);
+    if (!spec.array_values.empty()) out += fmt::format("array_values = \"{}\"\n", spec.array_values);
     if (spec.time_limit_ns > 0) out += hcl_duration("max_run_duration", spec.time_limit_ns);
     out += fmt::format("requeue = {}\n", spec.requeue);
+    out += hcl_block("disconnect", hcl_duration("lost_after", 5 * kMinute) +
+                                       (spec.for_older_servers ? "" : "wait_until_lost = true\n"));
+    if (const int64_t disk_mb = spec.disk_mb > 0 ? spec.disk_mb : ns.runs().default_disk(); disk_mb > 0)
+        out += hcl_block("ephemeral_disk", fmt::format("size = {}\n", disk_mb));
+    for (const auto& [attribute, operand, value] : spec.constraints)
+        out += hcl_block("constraint", fmt::format("attribute = \"${{{}}}\"\noperator = \"{}\"\nvalue = {}\n",
+                                                   attribute, operand, hcl::quote(value)));
     out += hcl_block("restart", "attempts = 0\n");
     // Attempts count within the interval, which must therefore outlast any run.
     out += hcl_block("reschedule", fmt::format("attempts = {}\nunlimited = false\n{}", spec.retries,
@@ -155,6 +214,7 @@ std::string run_group_block(const RunSpec& spec, const model::Namespace& ns) {
     if (spec.nodes > 1) out += hcl_block("constraint", "operator = \"distinct_hosts\"\nvalue = \"true\"\n");
     std::string network = may_use_host_network(ns) ? "" : "mode = \"bridge\"\n";
     if (spec.nodes > 0) network += "port \"rendezvous\" {}\n";
+    if (spec.forwarded_port != 0) network += fmt::format("port \"{}\" {{}}\n", kRunPort);
     if (!network.empty()) out += hcl_block("network", network);
     for (const auto& volume : ns.runs().volumes())
         out += hcl_block("volume " + hcl::quote(volume.name()),
@@ -164,9 +224,7 @@ std::string run_group_block(const RunSpec& spec, const model::Namespace& ns) {
 }
 
 Status check_warning_time(const RunSpec& spec, const model::Namespace& ns) {
-    int64_t limit = spec.time_limit_ns;
-    if (limit == 0) limit = ns.runs().default_time_limit();
-    if (limit == 0) limit = ns.runs().max_time_limit();
+    const int64_t limit = effective_time_limit(spec, ns);
     if (limit == 0 || spec.warning_before_ns < limit) return {};
     return make_error(Code::InvalidArgument,
                       "-signal is sent {} before the time limit, but the {}time limit is only {}: shorten "
@@ -177,14 +235,23 @@ Status check_warning_time(const RunSpec& spec, const model::Namespace& ns) {
 
 }  // namespace
 
+int64_t effective_time_limit(const RunSpec& spec, const model::Namespace& ns) {
+    if (spec.time_limit_ns > 0) return spec.time_limit_ns;
+    return ns.runs().default_time_limit() > 0 ? ns.runs().default_time_limit() : ns.runs().max_time_limit();
+}
+
 Result<std::string> run_job_file(const RunSpec& spec, const model::Namespace& ns) {
     DROVER_CHECK(check_warning_time(spec, ns));
     auto out = fmt::format("name = {}\nnamespace = {}\ntype = \"batch\"\nretention = \"168h\"\n",
                            hcl::quote(spec.name), hcl::quote(ns.name()));
     if (spec.priority > 0) out += fmt::format("priority = {}\n", spec.priority);
+    if (!spec.pool.empty()) out += fmt::format("node_pool = {}\n", hcl::quote(spec.pool));
+    std::string meta;
+    for (const auto& [key, value] : spec.meta) meta += fmt::format("{} = {}\n", key, hcl::quote(value));
+    if (!meta.empty()) out += hcl_block("meta", meta);
     for (const auto& [id, outcome] : spec.dependencies)
         out += hcl_block("dependency " + hcl::quote(id), fmt::format("after = \"{}\"\n", outcome));
-    if (spec.nodes > 0) out += hcl_block(R"(gang "run")", "completion = \"leader\"\n");
+    if (spec.nodes > 0) out += run_gang_block(spec);
     out += run_group_block(spec, ns);
     return hcl::format_source(hcl_block("job " + hcl::quote(spec.id), out).substr(1), "submit.nomad.hcl");
 }

@@ -2,11 +2,18 @@
 // Reads and checks the flags of `drover submit`.
 #include "cli/submit/run_spec.h"
 
+#include <pwd.h>
+#include <re2/re2.h>
+#include <sys/stat.h>
+#include <unistd.h>
 #include <cstdlib>
 #include <filesystem>
 
 #include "base/bytes.h"
+#include "base/number_list.h"
 #include "base/strings.h"
+#include "base/uuid.h"
+#include "cli/framework/own_task.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/submit/workspace.h"
 
@@ -31,14 +38,9 @@ Result<int64_t> count_flag(const Invocation& in, std::string_view flag, int64_t 
 
 Result<int64_t> memory_flag(const Invocation& in, std::string_view flag, int64_t default_mb) {
     if (!in.given(flag)) return default_mb;
-    // All units are binary, like the MB of a job file.
-    auto size = to_lower(in.text(flag));
-    const bool has_unit = size.find_first_of("kmgt") != std::string::npos;
-    for (const char suffix : {'b', 'i'})
-        if (has_unit && size.ends_with(suffix)) size.pop_back();
-    const auto bytes = parse_bytes(size + (has_unit ? "i" : "mi"));
-    if (!bytes || *bytes >> 20 == 0) return invalid_flag(flag, in.text(flag), "a size such as 512M or 32G");
-    return static_cast<int64_t>(*bytes >> 20);
+    const int64_t size_mb = parse_size_mb(in.text(flag));
+    if (size_mb == 0) return invalid_flag(flag, in.text(flag), "a size such as 512M or 32G");
+    return size_mb;
 }
 
 // Parses Slurm's formats: M, M:S, H:M:S, D-H, D-H:M and D-H:M:S. Returns 0 for anything else.
@@ -59,17 +61,6 @@ int64_t parse_slurm_time(std::string_view text) {
     return seconds > INT64_MAX / kSecond ? 0 : seconds * kSecond;
 }
 
-// Parses a duration that may begin with days, as in 1d12h, or has one of Slurm's formats. Returns 0 on error.
-int64_t parse_time_limit(const std::string& text) {
-    if (text.find_first_not_of("0123456789:-") == std::string::npos) return parse_slurm_time(text);
-    const size_t d = text.find('d');
-    if (d == std::string::npos) return parse_duration(text).value_or(0);
-    const int64_t day_hours = parse_duration(text.substr(0, d) + "h").value_or(-1);
-    const int64_t rest = d + 1 == text.size() ? 0 : parse_duration(text.substr(d + 1)).value_or(-1);
-    const bool valid = parse_double(text.substr(0, d)) && day_hours >= 0 && rest >= 0;
-    return valid && day_hours <= (INT64_MAX - rest) / 24 ? 24 * day_hours + rest : 0;
-}
-
 // Refuses a pattern that would stay in the file's name, where all runs or indexes would share it.
 Status check_output_patterns(const std::string& path) {
     for (size_t at = path.find('%'); at < path.size() - 1 && !path.empty(); at = path.find('%', at + 1))
@@ -79,19 +70,20 @@ Status check_output_patterns(const std::string& path) {
     return {};
 }
 
-std::string local_login_name() {
-    for (const char* name : {"USER", "LOGNAME"})
-        if (const char* value = std::getenv(name); value != nullptr && *value != '\0')
-            return valid_utf8(value);
-    return "nobody";
-}
-
 Status read_gpu_flags(const Invocation& in, RunSpec& spec) {
-    DROVER_TRY(spec.gpus, count_flag(in, "gpus", 0));
+    const auto wanted = in.given("gpus") ? in.text("gpus") : "0";
+    const size_t colon = wanted.rfind(':');
+    spec.gpus = parse_int(wanted.substr(colon + 1)).value_or(-1);
+    if (spec.gpus < 0 || spec.gpus > kFlagCountMax || (colon != std::string::npos && in.given("gpu-model")))
+        return invalid_flag(
+            "gpus", wanted,
+            fmt::format("a number from 0 to {}, or without -gpu-model a pair such as h100:2", kFlagCountMax));
     DROVER_TRY(spec.gpu_memory_mb, memory_flag(in, "gpu-memory", 0));
-    spec.gpu_model = to_lower(in.text("gpu-model"));
+    if (parse_uint(in.text("gpu-memory")))
+        return invalid_flag("gpu-memory", in.text("gpu-memory"), "a size with a unit, such as 40G");
+    spec.gpu_model = to_lower(colon == std::string::npos ? in.text("gpu-model") : wanted.substr(0, colon));
     if (spec.gpu_model.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789 .+_-") != std::string::npos)
-        return invalid_flag("gpu-model", in.text("gpu-model"), "words of a model's name, such as H100");
+        return invalid_flag("gpu-model", spec.gpu_model, "words of a model's name, such as H100");
     if (spec.gpus > 0 || (spec.gpu_model.empty() && spec.gpu_memory_mb == 0)) return {};
     return Error(Code::InvalidArgument, "-gpu-model and -gpu-memory need -gpus");
 }
@@ -102,9 +94,8 @@ Status read_resource_flags(const Invocation& in, RunSpec& spec) {
     DROVER_TRY(spec.nodes, count_flag(in, "nodes", 1));
     DROVER_TRY(spec.retries, count_flag(in, "retries", 0));
     DROVER_TRY(spec.priority, count_flag(in, "priority", 1));
-    DROVER_TRY(
-        spec.memory_mb,
-        memory_flag(in, "memory", spec.gpus > 0 ? spec.gpus * kDefaultMemoryPerGpuMb : kDefaultMemoryMb));
+    DROVER_TRY(spec.memory_mb, memory_flag(in, "memory", default_memory_mb(spec.gpus)));
+    DROVER_TRY(spec.disk_mb, memory_flag(in, "disk", 0));
     if (!in.given("time")) return {};
     spec.time_limit_ns = parse_time_limit(in.text("time"));
     if (spec.time_limit_ns <= 0)
@@ -113,22 +104,50 @@ Status read_resource_flags(const Invocation& in, RunSpec& spec) {
 }
 
 Status read_array_flag(const std::string& text, RunSpec& spec) {
+    if (text.find_first_of("-,") != std::string::npos && set_array_values(text, spec)) return {};
     const auto parts = split(text, '%');
     spec.array_size = parse_int(parts[0]).value_or(0);
     spec.array_limit = parse_int(parts.back()).value_or(0);
     if (parts.size() > 2 || spec.array_size < 1 || spec.array_limit < 1)
-        return invalid_flag("array", text, "a count such as 100, or 100%8 to run at most 8 at once");
+        return invalid_flag(
+            "array", text,
+            "a count such as 100, or 100%8 to run at most 8 at once, or values such as 1-9:2,20");
     spec.array_limit = std::min(spec.array_limit, spec.array_size);
     return {};
 }
 
 Status read_signal_flag(const std::string& text, RunSpec& spec) {
-    const auto parts = split(text, '@');
+    const bool only_command = text.starts_with("B:");
+    if (only_command) spec.init.set_warn("command");
+    const auto parts = split(text.substr(only_command ? 2 : 0), '@');
     spec.warning_before_ns = parse_duration(parts.back()).value_or(0);
     if (parts.size() != 2 || parts[0].empty() || spec.warning_before_ns <= 0)
         return invalid_flag("signal", text, "a signal and a duration, such as USR1@5m");
     spec.warning_signal = to_upper(parts[0]);
     if (!spec.warning_signal.starts_with("SIG")) spec.warning_signal.insert(0, "SIG");
+    return {};
+}
+
+Status read_placement_flags(const Invocation& in, RunSpec& spec) {
+    spec.pool = in.text("pool");
+    for (const auto& text : in.list("constraint")) {
+        RunSpec::Constraint one;
+        if (!RE2::FullMatch(text, R"(((?:attr|meta|node)\.[\w./-]+) *(!=|<=|>=|=|<|>) *([^=].*))",
+                            &one.attribute, &one.operand, &one.value))
+            return invalid_flag("constraint", text,
+                                "a comparison such as meta.rack=r1 or attr.cpu.numcores>=64");
+        spec.constraints.push_back(std::move(one));
+    }
+    for (const auto& names : in.list("exclude"))
+        for (const auto& name : split(names, ','))
+            spec.constraints.push_back({"node.unique.name", "!=", name});
+    spec.completion = in.text("completion");
+    if (in.given("completion") &&
+        (spec.nodes == 0 || (spec.completion != "all" && spec.completion != "leader")))
+        return invalid_flag("completion", spec.completion, "all or leader, with -nodes");
+    if (in.given("port") && (in.number("port") < 1 || in.number("port") > UINT16_MAX || in.given("array")))
+        return invalid_flag("port", in.text("port"), "a number from 1 to 65535, without -array");
+    spec.forwarded_port = static_cast<uint16_t>(in.number("port"));
     return {};
 }
 
@@ -170,7 +189,8 @@ Status check_flag_conflicts(const Invocation& in) {
     if (used("array") && used("nodes"))
         return Error(Code::InvalidArgument,
                      "-array and -nodes cannot be combined: submit one run for each trial");
-    for (const std::string_view flag : {"array", "detach", "output", "requeue", "retries", "signal"})
+    for (const std::string_view flag :
+         {"array", "completion", "detach", "output", "requeue", "retries", "signal"})
         if (in.on("tty") && used(flag))
             return make_error(Code::InvalidArgument, "-tty and -{} cannot be combined: remove one of them",
                               flag);
@@ -192,6 +212,73 @@ std::string default_run_name(const std::vector<std::string>& command) {
 
 }  // namespace
 
+// Parses a duration that may begin with days, as in 1d12h, or has one of Slurm's formats. Returns 0 on error.
+int64_t parse_time_limit(const std::string& text) {
+    if (text.find_first_not_of("0123456789:-") == std::string::npos) return parse_slurm_time(text);
+    const size_t d = text.find('d');
+    if (d == std::string::npos) return parse_duration(text).value_or(0);
+    const int64_t day_hours = parse_duration(text.substr(0, d) + "h").value_or(-1);
+    const int64_t rest = d + 1 == text.size() ? 0 : parse_duration(text.substr(d + 1)).value_or(-1);
+    const bool valid = parse_double(text.substr(0, d)) && day_hours >= 0 && rest >= 0;
+    return valid && day_hours <= (INT64_MAX - rest) / 24 ? 24 * day_hours + rest : 0;
+}
+
+std::string local_login_name() {
+    for (const char* name : {"USER", "LOGNAME"})
+        if (const char* value = std::getenv(name); value != nullptr && *value != '\0')
+            return valid_utf8(value);
+    const passwd* account = ::getpwuid(::getuid());
+    return account ? valid_utf8(account->pw_name) : "nobody";
+}
+
+std::string new_run_id(std::string name) {
+    constexpr size_t kDigits = 10;
+    const auto uuid = new_uuid();
+    std::erase_if(name, std::not_fn(is_run_name_character));
+    name.erase(0, name.find_first_not_of('-'));
+    return fmt::format("{}-{}", name.empty() ? "run" : name.substr(0, kRunNameBytesMax),
+                       uuid.substr(uuid.size() - kDigits));
+}
+
+std::string own_umask() {
+    const mode_t mask = ::umask(0077);
+    ::umask(mask);
+    return fmt::format("{:03o}", mask);
+}
+
+int64_t default_memory_mb(int64_t gpus) {
+    return gpus > 0 ? gpus * kDefaultMemoryPerGpuMb : kDefaultMemoryMb;
+}
+
+// All units are binary, like the MB of a job file.
+int64_t parse_size_mb(std::string_view text) {
+    auto size = to_lower(text);
+    const bool has_unit = size.find_first_of("kmgt") != std::string::npos;
+    for (const char suffix : {'b', 'i'})
+        if (has_unit && size.ends_with(suffix)) size.pop_back();
+    return static_cast<int64_t>(parse_bytes(size + (has_unit ? "i" : "mi")).value_or(0) >> 20);
+}
+
+bool set_array_values(std::string_view text, RunSpec& spec) {
+    const size_t percent = text.find('%');
+    const auto values = parse_number_list(text.substr(0, percent));
+    if (!values) return false;
+    spec.array_values = format_number_list(*values);
+    spec.array_limit = spec.array_size = std::ssize(*values);
+    if (percent != std::string_view::npos)
+        spec.array_limit = std::min(spec.array_size, parse_int(text.substr(percent + 1)).value_or(0));
+    return spec.array_limit > 0;
+}
+
+std::map<std::string, std::string> environment_to_copy() {
+    auto env = own_environment();
+    if (env.contains("SLURM_JOB_ID"))
+        std::erase_if(env, [](const auto& entry) { return entry.first.starts_with("SLURM"); });
+    if (env.contains("NOMAD_UNIX_ADDR")) env.erase("NOMAD_TOKEN");  // the enclosing task's identity
+    env.erase("HOSTNAME");
+    return env;
+}
+
 std::vector<Flag> run_spec_flags() {
     return {
         {"after", kList,
@@ -199,39 +286,56 @@ std::vector<Flag> run_spec_flags() {
          "it "
          "does not succeed."},
         {"array", kText,
-         "Run the command N times, or with N%M at most M at once. NOMAD_ALLOC_INDEX counts from 0."},
+         "Run the command N times, or with N%M at most M at once. NOMAD_ALLOC_INDEX counts from 0. In place "
+         "of N, a list such as 1-9:2,20 gives the values of DROVER_ARRAY_VALUE."},
+        {"completion", kText,
+         "With -nodes, wait for 'all' ranks, or end with the 'leader'. Default: leader, or all with Slurm's "
+         "defaults."},
+        {"constraint", kList, "Use only nodes that match a comparison, such as meta.rack=r1."},
+        {"defaults", kText,
+         "The value 'slurm' copies your environment, stops with SIGTERM and 30 seconds, counts every rank, "
+         "numbers the "
+         "GPUs from 0, and makes the root read-only; 'drover' does not. Default: the namespace's."},
+        {"disk", kText,
+         "The size of the run's own files on each node, such as 20G. Default: the namespace's, or 300M."},
+        {"exclude", kList, "Avoid the nodes with these comma-separated names."},
+        {"pool", kText, "The node pool. Default: the namespace's."},
+        {"port", kInt,
+         "Assign a port, which the command finds in PORT, and forward this local port to it while attached."},
         {"cpus", kInt, "The CPU cores to reserve on each node. Default: a share of the unreserved cores."},
         {"detach", kBool, "Print the run's ID and return."},
         {"env", kList, "Set a variable with NAME=VALUE, or copy it from this shell with NAME."},
         {"gpu-memory", kText, "The least memory of each GPU, such as 40G."},
         {"gpu-model", kText, "Words that the GPU's model name must contain, such as H100."},
-        {"gpus", kInt, "The number of GPUs on each node."},
+        {"gpus", kText, "The number of GPUs on each node, optionally after a model, as in h100:2."},
         {"image", kText, "Run the command in this container image, without the image's entrypoint."},
         {"memory", kText,
          "The memory on each node, such as 32G. Default: 8G for each GPU, or 1G without one."},
         {"name", kText, "The first part of the run's ID. Default: the name of the script or program."},
-        {"nodes", kInt, "Run the command on this many nodes at once, until it ends on the first of them."},
+        {"nodes", kInt, "Run the command on this many nodes at once."},
         {"output", kText,
          "Also append the output to this file in a shared volume. %j and %A stand for the run's ID, "
          "%x for its name, and %a for the index."},
         {"priority", kInt, "The priority in the queue. Default: the server's, usually 50."},
-        {"requeue", kBool, "Run the command again if it is preempted or its node fails."},
+        {"requeue", kBool,
+         "Run the command again if it is preempted or its node fails, and let it requeue itself."},
         {"retries", kInt, "How many times to retry the command if it fails.", "0"},
         {"signal", kText,
          "Signal all processes before a stop: USR1@5m sends SIGUSR1 five minutes before the time limit. "
-         "Before a preemption, nodes wait at most 30 seconds by default."},
+         "B:USR1@5m signals only the command. Before a preemption, nodes wait at most 30 seconds by "
+         "default."},
         {"time", kText, "The time limit, such as 90m, 2d or 1-12:00:00. Default: the namespace's."},
         {"tty", kBool, "Connect the command, such as a shell, to this terminal."},
     };
 }
 
-Result<RunSpec> read_run_spec(const Invocation& in, std::string_view unique) {
+Result<RunSpec> read_run_spec(const Invocation& in) {
     DROVER_CHECK(check_flag_conflicts(in));
     RunSpec spec;
     spec.command = in.args;
     if (spec.command[0].empty()) return Error(Code::InvalidArgument, "the command is an empty string");
     for (const auto& word : spec.command) DROVER_CHECK(check_utf8("the argument", word));
-    for (const char* flag : {"after", "image", "output", "signal"})
+    for (const char* flag : {"after", "exclude", "pool", "image", "output", "signal"})
         for (const auto& value : in.list(flag)) DROVER_CHECK(check_utf8(fmt::format("-{}", flag), value));
     spec.name = in.given("name") ? in.text("name") : default_run_name(spec.command);
     if (spec.name.empty() || spec.name.size() > kRunNameBytesMax || spec.name.starts_with('-') ||
@@ -239,17 +343,20 @@ Result<RunSpec> read_run_spec(const Invocation& in, std::string_view unique) {
         return invalid_flag(
             "name", spec.name,
             fmt::format("at most {} letters, digits, dots, dashes and underscores", kRunNameBytesMax));
-    spec.id = fmt::format("{}-{}", spec.name, unique);
+    spec.id = new_run_id(spec.name);
     spec.image = in.text("image");
     if (in.given("image") && spec.image.empty()) return invalid_flag("image", "", "the name of an image");
     spec.output = in.text("output");
     DROVER_CHECK(check_output_patterns(spec.output));
     spec.login = local_login_name();
-    spec.tty = in.on("tty");
+    spec.session = spec.tty = in.on("tty");
     spec.requeue = in.on("requeue");
     DROVER_CHECK(read_resource_flags(in, spec));
     if (in.given("array")) DROVER_CHECK(read_array_flag(in.text("array"), spec));
     if (in.given("signal")) DROVER_CHECK(read_signal_flag(in.text("signal"), spec));
+    DROVER_CHECK(read_placement_flags(in, spec));
+    if (in.given("defaults") && in.text("defaults") != "slurm" && in.text("defaults") != "drover")
+        return invalid_flag("defaults", in.text("defaults"), "drover or slurm");
     DROVER_CHECK(read_after_flags(in, spec));
     DROVER_CHECK(read_env_flags(in, spec));
     if (const char* terminal = std::getenv("TERM"); spec.tty && terminal != nullptr)

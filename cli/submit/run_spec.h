@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `drover submit` was asked to run, and the job file that runs it.
+// What `drover submit`, `sbatch` or `srun` was asked to run, and the job file that runs it.
 #pragma once
 #include <map>
 #include <optional>
@@ -8,20 +8,32 @@
 
 #include "base/result.h"
 #include "cli/framework/command.h"
+#include "proto/model/job.pb.h"
 #include "proto/model/operator.pb.h"
 
 namespace drover::cli {
 
 inline constexpr const char* kRunTask = "main";
+inline constexpr const char* kRunPort = "app";
+// With this, srun starts its command on rank 0, and serves steps on the other ranks.
+inline constexpr const char* kGangMemberOption = "--gang-member";
 
 struct RunSpec {
     std::string name;
     std::string id;
     std::vector<std::string> command;
     std::map<std::string, std::string> env;
+    std::map<std::string, std::string> node_env;  // with ${...}, for the client to replace
+    std::map<std::string, std::string> private_env;
+    std::map<std::string, std::string> meta;
     std::string login;  // the submitter's user name on this machine
     std::string image;
+    bool session = false;  // the command gets this process's input
     bool tty = false;
+    bool slurm_defaults = false;
+    bool on_host = false;            // with raw_exec, on this machine's dev agent
+    bool for_older_servers = false;  // below feature level 4
+    model::TaskInit init;
 
     int64_t gpus = 0;
     std::string gpu_model;  // words of the name, in lower case
@@ -29,14 +41,25 @@ struct RunSpec {
     bool whole_gpus = false;  // excludes partitions and integrated GPUs
     int64_t cores = 0;        // 0: a share of the node's unreserved cores
     int64_t memory_mb = 0;
+    int64_t disk_mb = 0;        // 0: the namespace's default
     int64_t time_limit_ns = 0;  // 0: the namespace's default
     int64_t priority = 0;       // 0: the default
 
-    int64_t nodes = 0;  // 0: not a gang
+    std::string pool;
+    struct Constraint {
+        std::string attribute, operand, value;
+    };
+    std::vector<Constraint> constraints;
+    uint16_t forwarded_port = 0;  // on this machine
+
+    int64_t nodes = 0;       // 0: not a gang
+    std::string completion;  // empty: by the defaults
+    std::string array_values;
     int64_t array_size = 0;
     int64_t array_limit = 0;
     int64_t retries = 0;
     bool requeue = false;
+    bool hold = false;
     std::map<std::string, std::string> dependencies;  // a job's ID, and the outcome to wait for
     std::string warning_signal;
     int64_t warning_before_ns = 0;
@@ -52,9 +75,21 @@ struct RunSpec {
 };
 
 std::vector<Flag> run_spec_flags();
-// Reads the flags and the command. The ID ends in `unique`.
-Result<RunSpec> read_run_spec(const Invocation& in, std::string_view unique);
+// Reads the flags and the command.
+Result<RunSpec> read_run_spec(const Invocation& in);
 
+std::string new_run_id(std::string name);
+std::string local_login_name();
+std::string own_umask();
+int64_t default_memory_mb(int64_t gpus);
+// These three return 0 or false for invalid text.
+int64_t parse_size_mb(std::string_view text);
+int64_t parse_time_limit(const std::string& text);
+bool set_array_values(std::string_view text, RunSpec& spec);  // such as "1-9:2%4"
+// Returns this process's environment, without what describes an enclosing Slurm job.
+std::map<std::string, std::string> environment_to_copy();
+
+int64_t effective_time_limit(const RunSpec& spec, const model::Namespace& ns);  // 0 without one
 Result<std::string> run_job_file(const RunSpec& spec, const model::Namespace& ns);
 
 }  // namespace drover::cli

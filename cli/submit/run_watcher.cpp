@@ -121,6 +121,12 @@ bool RunWatcher::requeues(const std::string& group) {
 void RunWatcher::report_repeats() {
     if (service_) return;
     for (const auto& alloc : allocations_) {
+        for (const auto& [task, state] : alloc.task_states())
+            for (const auto& event : state.events())
+                if (event.type() == "Out of Memory" &&
+                    reported_kills_.emplace(alloc.id(), event.time()).second)
+                    print_run_note(
+                        io_, fmt::format("A process of {} was killed for lack of memory", subject_of(alloc)));
         if (reported_allocs_.contains(alloc.id())) continue;
         std::string note;
         if (const auto reason = model::describe_interruption(alloc); !reason.empty()) {

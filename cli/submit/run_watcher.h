@@ -33,7 +33,7 @@ class RunWatcher {
     Status update(int64_t wait_ns = 10 * kSecond);
     // Reports why the run waits, if that has changed.
     void report_wait();
-    // Reports each attempt that has ended and will be repeated, once.
+    // Reports each attempt that has ended and will be repeated, and each memory kill, once.
     void report_repeats();
 
     bool is_service() const { return service_; }
@@ -73,7 +73,8 @@ class RunWatcher {
     bool announces_gpus_ = false;
     std::set<std::string> announced_nodes_;
     std::set<std::string> reported_allocs_;
-    std::optional<model::Job> job_;  // read at the first interruption
+    std::set<std::pair<std::string, int64_t>> reported_kills_;  // an allocation and the time of its event
+    std::optional<model::Job> job_;                             // read at the first interruption
 };
 
 }  // namespace drover::cli

@@ -1,125 +1,71 @@
 // SPDX-License-Identifier: Apache-2.0
 // `drover submit`: generates a batch job for a command, registers it, and stays attached to it.
-#include <unistd.h>
-
 #include <filesystem>
-#include <thread>
 
-#include "base/files.h"
 #include "base/strings.h"
-#include "base/uuid.h"
+#include "cli/alloc/alloc_port_forward.h"
+#include "cli/framework/own_task.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/plain_error.h"
-#include "cli/submit/interrupt_handler.h"
+#include "cli/job/run_commands.h"
 #include "cli/submit/run_gpus.h"
-#include "cli/submit/run_output.h"
-#include "cli/submit/terminal_session.h"
+#include "cli/submit/run_submission.h"
+#include "cli/submit/run_watcher.h"
 #include "cli/submit/workspace.h"
-#include "jobspec/job.h"
 #include "model/runs.h"
-#include "proto/cluster/cluster.pb.h"
 
 namespace drover::cli {
 namespace {
 
-constexpr size_t kRunIdDigits = 10;
-constexpr int kRegisterRefusalsMax = 3;
-
-Result<model::Namespace> read_run_namespace(api::Client& client) {
-    const auto& selected = client.options().namespace_name;
-    const std::string name = selected.empty() ? "default" : selected;
-    model::Namespace ns;
-    const auto read = client.get_message("/v1/namespace/" + api::escape_segment(name), ns);
-    if (read) return ns;
-    if (read.error().code() != Code::NotFound) return read.error();
-    if (name == "default")
-        return Error(
-            Code::NotFound,
-            "this token has no access to the namespace \"default\": set DROVER_NAMESPACE to one that "
-            "`drover namespace list` shows, or check DROVER_TOKEN");
-    return make_error(
-        Code::NotFound,
-        "namespace {:?} does not exist, or this token has no access to it: check DROVER_NAMESPACE and "
-        "DROVER_TOKEN",
-        name);
+void apply_defaults(const Invocation& in, const model::Namespace& ns, RunSpec& spec) {
+    spec.slurm_defaults = (in.given("defaults") ? in.text("defaults") : ns.runs().defaults()) == "slurm";
+    if (!spec.slurm_defaults && spec.nodes > 1 && spec.completion.empty() && in.on("detach"))
+        print_run_note(in.io,
+                       "When rank 0 ends, the other ranks are stopped. To wait for them: -completion all");
+    if (!spec.image.empty()) return;
+    if (spec.slurm_defaults) {
+        spec.private_env = environment_to_copy();
+        spec.init.set_umask(own_umask());  // which also keeps the run off older clients
+        if (in.on("print-hcl")) print_run_note(in.io, "The job file does not contain your environment");
+        return;
+    }
+    for (const char* name : {"VIRTUAL_ENV", "CONDA_PREFIX"})
+        if (const auto path = environment_variable(name); !path.empty() && !spec.env.contains("PATH"))
+            return print_run_note(in.io, fmt::format("The run does not get your active environment {}. To "
+                                                     "copy your variables: -defaults slurm",
+                                                     path));
 }
 
-// Registers a new job exactly once, and returns the server's warnings. A request that fails may still have
-// taken effect, and the API reports both refusals and outages as 500, so the job's existence decides. The
-// enforced index keeps a repeated request from creating a second version.
-Result<std::string> register_run(api::Client& client, const std::string& job_file) {
-    cluster::JobRegisterRequest request;
-    DROVER_CHECK(jobspec::parse_job({.text = job_file}, *request.mutable_job()).status());
-    request.set_enforce_index(true);
-    request.mutable_submission()->set_source(job_file);
-    request.mutable_submission()->set_format("hcl2");
-    const auto& id = request.job().id();
-    const int64_t deadline = mono_now() + kMinute;
-    int refusals = 0;
-    for (Backoff backoff(50 * kMillisecond, 2 * kSecond);;) {
-        cluster::JobRegisterResponse response;
-        const auto sent = client.put_message("/v1/jobs", request, response);
-        if (sent) return response.warnings();
-        if (!is_transient_error(sent.error())) return sent.error();
-        const auto stored = client.get(job_path(id, "/summary"));
-        if (stored) return std::string();
-        const bool refused = sent.error().code() == Code::Internal && !is_transient_error(stored.error());
-        if (refused && ++refusals == kRegisterRefusalsMax) return sent.error();
-        if (mono_now() > deadline)
-            return Error(sent.error())
-                .with_message(
-                    fmt::format("{}. The run may have been created anyway. Check with: drover job status {}",
-                                plain_error(sent.error()), id));
-        std::this_thread::sleep_for(std::chrono::nanoseconds(backoff.next()));
+// Replaces numbers and unique prefixes with IDs. The servers refuse whatever is unknown.
+void resolve_dependencies(api::Client& client, RunSpec& spec) {
+    for (const auto& [name, outcome] : std::exchange(spec.dependencies, {})) {
+        auto run = get_run(client, name, true);
+        if (!run && run.error().code() == Code::NotFound) run = find_run_by_prefix(client, name, unix_now());
+        spec.dependencies[run ? run->job_id() : name] = outcome;
     }
 }
 
-bool was_oom_killed(const model::AllocationListStub& alloc) {
-    for (const auto& [task, state] : alloc.task_states())
-        for (const auto& event : state.events())
-            if (const auto found = event.details().find("oom_killed");
-                found != event.details().end() && found->second == "true")
-                return true;
-    return false;
+Result<std::string> running_first_member(const std::string& job_id, api::Client& client) {
+    DROVER_TRY(const auto run, get_run(client, job_id, false));
+    if (!run.indexes().empty() && run.indexes(0).status() == model::kRunRunning)
+        return run.indexes(0).alloc_id();
+    return Error(Code::Unavailable, "the run has not started yet");
 }
 
-void report_outcome(const Streams& io, const RunSpec& spec, const RunWatcher& watcher) {
-    const auto& run = watcher.run();
-    if (run.status() == model::kRunFailed && std::ranges::any_of(watcher.allocations(), was_oom_killed))
-        print_run_note(io, fmt::format("The command needed more than its {} MB of memory: raise -memory",
-                                       spec.memory_mb));
-    const auto counts = spec.array_size > 1 ? fmt::format(" ({})", describe_counts(run)) : "";
-    print_run_note(io, fmt::format("Run {} {}{}", spec.id, describe_run(run), counts));
-    if (!spec.tty && (run.status() == model::kRunPreempted || run.status() == model::kRunInterrupted))
-        print_run_note(io, fmt::format("To run it again: drover job retry {}{}", spec.id,
-                                       spec.requeue ? "" : " (submit with -requeue to make this automatic)"));
-}
-
-int stay_attached(Invocation& in, api::Client& client, const RunSpec& spec,
-                  const InterruptHandler& interrupt) {
-    RunWatcher watcher(in.io, client, {spec.id, {}});
-    if (spec.gpus > 0) watcher.announce_gpus();
-    // Ctrl-C also ends the rest of a pipeline, and Streams::out exits on a broken pipe.
-    Streams output = in.io;
-    output.out = [&](std::string_view text) {
-        if (write_all(STDOUT_FILENO, text)) return;
-        interrupt.await_cancellation();
-        in.io.out(text);
-    };
-    const auto follow = [&]() -> Status {
-        DROVER_CHECK(watcher.update());
-        if (spec.tty) return run_terminal_session(in.io, client, watcher, spec.command);
-        DROVER_CHECK(print_run_output(output, client, watcher, true));
+Status forward_run_port(const Invocation& in, const api::Client& client, const RunSpec& spec) {
+    if (spec.forwarded_port == 0) return {};
+    if (in.on("detach")) {
+        print_run_note(in.io, fmt::format("To connect: drover alloc port-forward -job {} {}:{}", spec.id,
+                                          spec.forwarded_port, kRunPort));
         return {};
-    };
-    if (const auto followed = follow(); !followed) {
-        fail(in, "Error following the run: {}\nIt may still be running: drover job status {}",
-             plain_error(followed.error()), spec.id);
-        return kExitNoResult;
     }
-    report_outcome(in.io, spec, watcher);
-    return exit_code_of(watcher.run());
+    DROVER_CHECK(forward_in_background(in.io, client.options(), spec.forwarded_port, kRunPort,
+                                       std::bind_front(running_first_member, spec.id))
+                     .context("-port"));
+    print_run_note(in.io, fmt::format("Forwarding 127.0.0.1:{} to the port in the run's variable PORT",
+                                      spec.forwarded_port));
+    return {};
 }
 
 // Exits with kExitNoResult for its own errors, to tell them from the usual exit codes of a command.
@@ -128,8 +74,7 @@ int submit_run(Invocation& in) {
         fail(in, "Error submitting the run: {}", plain_error(error, "submit-job"));
         return kExitNoResult;
     };
-    const auto uuid = new_uuid();
-    auto spec = read_run_spec(in, uuid.substr(uuid.size() - kRunIdDigits));
+    auto spec = read_run_spec(in);
     if (!spec) return usage_error(in, spec.error().message());
     const auto configured = make_client(in);
     if (!configured) return kExitNoResult;
@@ -139,6 +84,11 @@ int submit_run(Invocation& in) {
     std::error_code error;
     const auto directory = std::filesystem::current_path(error);
     if (error) return refuse(Error::from_errno("the current directory", error.value()));
+    const auto script_note = inspect_script(spec->command);
+    if (!script_note) return refuse(script_note.error());
+    if (!script_note->empty()) print_run_note(in.io, *script_note);
+    apply_defaults(in, *ns, *spec);
+    resolve_dependencies(client, *spec);
     const auto note = choose_workspace(*ns, directory.string(), *spec);
     if (!note) return refuse(note.error());
     if (!note->empty()) print_run_note(in.io, *note);
@@ -146,25 +96,25 @@ int submit_run(Invocation& in) {
         print_run_note(in.io,
                        "At isolation level restricted, ranks reach each other only at MASTER_PORT. NCCL and "
                        "Gloo need a baseline namespace.");
-    spec->whole_gpus = spec->gpus > 0 && has_whole_gpus(client, *spec, *ns);
-    const auto job_file = run_job_file(*spec, *ns);
-    if (!job_file) return refuse(job_file.error());
+    require_compute_cards(client, *ns, *spec);
     if (in.on("print-hcl")) {
+        const auto job_file = run_job_file(*spec, *ns);
+        if (!job_file) return refuse(job_file.error());
         in.io.data_line(trim(*job_file));
         return kExitOk;
     }
 
     InterruptHandler interrupt(in.io, client, spec->id);
-    const auto warnings = register_run(client, *job_file);
-    interrupt.set_registered(warnings.has_value());
-    if (!warnings) return refuse(warnings.error());
-    if (!warnings->empty()) in.io.warn_line(trim(*warnings));
+    auto registered = forward_run_port(in, *configured, *spec);
+    if (registered) registered = register_run(in.io, client, *spec, *ns);
+    interrupt.set_registered(registered.has_value());
+    if (!registered) return refuse(registered.error());
     if (in.on("detach")) {
         in.io.line(spec->id);
         return kExitOk;
     }
     print_run_note(in.io, fmt::format("Submitted run {}", spec->id));
-    return stay_attached(in, client, *spec, interrupt);
+    return stay_attached(in.io, client, *spec, interrupt);
 }
 
 }  // namespace

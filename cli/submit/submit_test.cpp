@@ -61,6 +61,37 @@ class Submit : public testing::FakeAgent {
     size_t failures_ = 0;
 };
 
+TEST_F(Submit, SlurmsDefaultsAreOptIn) {
+    ::setenv("API_KEY", "only-in-the-private-part", 1);
+    const auto released = submitted("-nodes 2 -gpus 2 -retries 1 train");
+    EXPECT_EQ(requests_[0].private_environment(), "");
+    EXPECT_EQ(released.gangs(0).completion(), "leader");
+    EXPECT_EQ(released.task_groups(0).tasks(0).kill_signal(), "");
+    EXPECT_EQ(released.task_groups(0).disconnect().lost_after(), 5 * kMinute);
+    EXPECT_TRUE(released.task_groups(0).disconnect().wait_until_lost());
+    const auto job = submitted("-defaults slurm -nodes 2 -gpus h100:2 train");
+    const auto& task = job.task_groups(0).tasks(0);
+    EXPECT_EQ(job.gangs(0).completion(), "all");
+    EXPECT_EQ(task.kill_signal(), "SIGTERM");
+    EXPECT_EQ(task.kill_timeout(), 30 * kSecond);
+    EXPECT_EQ(task.env().at("CUDA_VISIBLE_DEVICES"), "0,1");
+    EXPECT_NE(requests_[1].private_environment().find("only-in-the-private-part"), std::string::npos);
+    requests_[1].clear_private_environment();
+    EXPECT_EQ(requests_[1].SerializeAsString().find("only-in-the-private-part"), std::string::npos);
+}
+
+TEST_F(Submit, PlacementDiskAndArrayValues) {
+    const auto job =
+        submitted("-pool fast -constraint meta.rack!=r1 -exclude a,b -disk 2G -array 1-9:2,20%2 trial");
+    const auto& group = job.task_groups(0);
+    EXPECT_EQ(job.node_pool(), "fast");
+    EXPECT_EQ(group.constraints(0).l_target() + group.constraints(0).operand(), "${meta.rack}!=");
+    EXPECT_EQ(group.constraints(2).r_target(), "b");
+    EXPECT_EQ(group.ephemeral_disk().size_mb(), 2048);
+    EXPECT_EQ(group.count(), 6);
+    EXPECT_EQ(group.max_concurrent(), 2);
+}
+
 TEST_F(Submit, EachRunIsNewAndRunsOnce) {
     const auto job = submitted("python -u train.py");
     EXPECT_TRUE(job.id().starts_with("train-"));
@@ -197,7 +228,7 @@ TEST_F(Submit, PrintsTheJobInsteadOfSubmittingIt) {
 TEST_F(Submit, BadInputIsExplained) {
     for (const auto& [line, problem] : std::vector<std::pair<std::string, std::string>>{
              {"-gpus 1", "A command is required"},
-             {"-array 0-99 true", "a count such as 100"},
+             {"-array 9-0 true", "a count such as 100"},
              {"-array 5%0 true", "a count such as 100"},
              {"-array 2 -nodes 2 true", "cannot be combined"},
              {"-tty -detach sh", "cannot be combined"},

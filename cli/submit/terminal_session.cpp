@@ -11,6 +11,7 @@
 
 #include "cli/alloc/alloc_exec.h"
 #include "cli/alloc/alloc_stream.h"
+#include "cli/framework/own_task.h"
 #include "cli/job/plain_error.h"
 #include "cli/submit/run_spec.h"
 #include "model/status.h"
@@ -20,7 +21,7 @@ namespace {
 
 // Needs only `sh` and `sleep`. The other members of a gang are stopped when rank 0 ends.
 constexpr const char* kKeeperScript = R"(trap 'exit 130' INT TERM
-cd /alloc/tmp || exit
+cd "$NOMAD_ALLOC_DIR/tmp" || exit
 idle=0
 until [ -s exit-code ]; do
   if [ -s heartbeat ] || [ "$NOMAD_ALLOC_INDEX" != 0 ]; then idle=0; : > heartbeat; fi
@@ -33,7 +34,8 @@ until [ -s exit-code ]; do
 done
 read -r code < exit-code
 exit "$code")";
-constexpr const char* kHeartbeatScript = "while read -r line; do echo > /alloc/tmp/heartbeat; echo; done";
+constexpr const char* kHeartbeatScript =
+    "while read -r line; do echo > \"$NOMAD_ALLOC_DIR\"/tmp/heartbeat; echo; done";
 
 constexpr int64_t kHeartbeatReplyNs = 15 * kSecond;  // after which the connection is replaced
 constexpr int64_t kKeeperExitNs = 10 * kSecond;      // after which the run is cancelled
@@ -98,7 +100,7 @@ std::string running_keeper(const RunWatcher& watcher) {
 // A failure needs no handling, because the caller cancels a run that does not end.
 void send_exit_code(api::Client& client, const std::string& alloc_id, int code) {
     boost::asio::io_context io;
-    const auto script = fmt::format("echo {} > /alloc/tmp/exit-code", code);
+    const auto script = fmt::format("echo {} > \"$NOMAD_ALLOC_DIR\"/tmp/exit-code", code);
     if (const auto call =
             api::ExecCall::open(client, keeper_request(alloc_id, {"/bin/sh", "-c", script}), io))
         static_cast<void>(run_alloc_call(**call, io));
@@ -146,18 +148,20 @@ std::vector<std::string> terminal_keeper_command() {
     return {"/bin/sh", "-c", kKeeperScript};
 }
 
-Status run_terminal_session(Streams& io, api::Client& client, RunWatcher& watcher,
-                            const std::vector<std::string>& command) {
+Status run_terminal_session(Streams& io, api::Client& client, RunWatcher& watcher, const RunSpec& spec) {
     while (!watcher.run().ended() && running_keeper(watcher).empty()) {
         watcher.report_wait();
         DROVER_CHECK(watcher.update());
     }
     watcher.report_wait();
-    auto request = keeper_request(running_keeper(watcher), command);
-    request.tty = true;
+    auto request = keeper_request(running_keeper(watcher), spec.command);
+    if (!spec.private_env.empty())
+        request.command.insert(request.command.begin(), {"/bin/sh", "-c", kWithRunEnvironment, "sh"});
+    request.tty = spec.tty;
     while (!watcher.run().ended()) {
         std::optional<KeeperHeartbeat> heartbeat(std::in_place, client, request.alloc_id);
-        const auto code = exec_with_streams(client, request, io, '~');
+        const auto code =
+            exec_with_streams(client, request, io, spec.tty ? std::optional('~') : std::nullopt);
         heartbeat.reset();
         if (code) {
             send_exit_code(client, request.alloc_id, *code);

@@ -12,32 +12,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr uint64_t kScriptBytesMax = 256u << 10;
 constexpr const char* kLocalDir = "/local";
 
 bool leaves_directory(const fs::path& relative) {
     return relative.empty() || relative.is_absolute() || *relative.lexically_normal().begin() == "..";
-}
-
-struct SharedPath {
-    std::string path;  // in the task
-    bool read_only = false;
-};
-
-// Finds an absolute path in the innermost shared volume. On this machine, a volume's path may be a link.
-std::optional<SharedPath> find_shared_path(const model::Namespace& ns, const fs::path& path) {
-    std::optional<SharedPath> found;
-    size_t shortest = SIZE_MAX;
-    std::error_code error;
-    for (const auto& volume : ns.runs().volumes()) {
-        const auto rest =
-            fs::weakly_canonical(path, error).lexically_relative(fs::canonical(volume.path(), error));
-        const size_t length = rest == "." ? 0 : rest.native().size();
-        if (leaves_directory(rest) || length >= shortest) continue;
-        shortest = length;
-        found = {length == 0 ? volume.path() : join_path(volume.path(), rest.native()), volume.read_only()};
-    }
-    return found;
 }
 
 // Tasks get these directories from their node or image.
@@ -76,6 +54,7 @@ Status attach_script(const model::Namespace& ns, const fs::path& directory, RunS
         if (!is_program && !is_script_file(path)) continue;
         if (typed.is_absolute() && (is_installed_path(typed) || find_shared_path(ns, typed))) continue;
         DROVER_TRY(auto text, read_script(path, word));
+        if (text.empty()) return check_script_text(word, text);
         // A path that leads elsewhere is the only kind of argument that must change.
         if (typed.is_absolute() || std::ranges::count(typed, fs::path("..")) > 0)
             word = "./" + typed.filename().string();
@@ -99,6 +78,42 @@ Status resolve_output(const model::Namespace& ns, const fs::path& directory, Run
 }
 
 }  // namespace
+
+std::optional<SharedPath> find_shared_path(const model::Namespace& ns, const fs::path& path) {
+    std::optional<SharedPath> found;
+    size_t shortest = SIZE_MAX;
+    std::error_code error;
+    for (const auto& volume : ns.runs().volumes()) {
+        const auto rest =
+            fs::weakly_canonical(path, error).lexically_relative(fs::canonical(volume.path(), error));
+        const size_t length = rest == "." ? 0 : rest.native().size();
+        if (leaves_directory(rest) || length >= shortest) continue;
+        shortest = length;
+        found = {length == 0 ? volume.path() : join_path(volume.path(), rest.native()), volume.read_only()};
+    }
+    return found;
+}
+
+Status check_script_text(const std::string& name, const std::string& text) {
+    if (text.empty()) return make_error(Code::InvalidArgument, "the script {:?} is empty", name);
+    const auto first_line = text.substr(0, text.find('\n'));
+    if (!first_line.ends_with('\r')) return {};
+    return make_error(
+        Code::InvalidArgument,
+        "the script {0:?} has Windows line ends (CRLF): convert it with `sed -i 's/\\r$//' {0}`", name);
+}
+
+Result<std::string> inspect_script(const std::vector<std::string>& command) {
+    const auto word = std::ranges::find_if(command, [](const auto& one) { return is_script_file(one); });
+    const auto text = word == command.end() ? "" : read_file(*word, kScriptBytesMax).value_or("");
+    if (text.empty()) return std::string();
+    // Other interpreters accept CRLF.
+    const auto program = fs::path(command[0]).filename();
+    if (word == command.begin() || program == "sh" || program == "bash" || program == "zsh")
+        DROVER_CHECK(check_script_text(*word, text));
+    if (("\n" + text).find("\n#SBATCH") == std::string::npos) return std::string();
+    return fmt::format("The #SBATCH lines of {0} are ignored. To apply them: drover slurm sbatch {0}", *word);
+}
 
 Status check_utf8(std::string_view what, const std::string& text) {
     if (valid_utf8(text) == text) return {};

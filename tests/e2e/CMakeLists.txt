@@ -86,6 +86,7 @@ drover_python_test(NAME node_pools LABEL e2e SCRIPT node_pools_test.py TIMEOUT 6
 drover_python_test(NAME namespaces LABEL e2e SCRIPT namespaces_test.py TIMEOUT 600)
 drover_python_test(NAME shared_gpu_cluster LABEL e2e SCRIPT shared_gpu_cluster_test.py TIMEOUT 600)
 drover_python_test(NAME submit SLOW LABEL e2e SCRIPT submit_test.py TIMEOUT 600)
+drover_python_test(NAME run_init LABEL e2e SCRIPT run_init_test.py TIMEOUT 300)
 drover_python_test(NAME run_settings LABEL e2e SCRIPT run_settings_test.py TIMEOUT 600)
 drover_python_test(NAME access LABEL e2e SCRIPT access_test.py TIMEOUT 600)
 drover_python_test(NAME identities LABEL e2e SCRIPT identities_test.py TIMEOUT 600)

@@ -237,6 +237,8 @@ class RestartedAgent(SubmitCase):
             image = registry.push("app:1", busybox_image().extend(Entrypoint=["false"]))
             run = self.start("submit", "-image", image, "sh", "hello.sh", "${x}")
             self.assertEqual(run.result(), (0, "${x}\n/bin/busybox\n1\n"), run.err.read_text())
+            run = self.start("submit", "-defaults", "slurm", "-image", image, "sh", "-c", "touch /tmp/a && ! touch /b")
+            self.assertEqual(run.result(), (0, ""), run.err.read_text())
 
 
 if __name__ == "__main__":

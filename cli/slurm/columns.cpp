@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/slurm/columns.h"
+
+#include <re2/re2.h>
+
+#include "base/clock.h"
+#include "base/strings.h"
+
+namespace drover::cli::slurm {
+
+std::string Column::cell(std::string_view value, bool cuts) const {
+    if (width == 0) return std::string(value) + suffix;
+    const size_t shown = cuts ? width : value.size();
+    return right ? fmt::format("{:>{}.{}}{}", value, width, shown, suffix)
+                 : fmt::format("{:<{}.{}}{}", value, width, shown, suffix);
+}
+
+Result<std::vector<Column>> parse_columns(std::string_view format) {
+    static const RE2 kColumn(R"(%([.-]?)(\d{0,4})([a-zA-Z%])([^%]*))");
+    std::vector<Column> columns = {{"", 0, false, std::string(format.substr(0, format.find('%')))}};
+    re2::StringPiece rest(format.data(), format.size());
+    for (rest.remove_prefix(columns[0].suffix.size()); !rest.empty();) {
+        std::string side, width, field, suffix;
+        if (!RE2::Consume(&rest, kColumn, &side, &width, &field, &suffix))
+            return make_error(Code::InvalidArgument,
+                              "invalid format {:?}: expected fields such as %i or %.10j", format);
+        if (field == "%")
+            columns.back().suffix += field + suffix;
+        else
+            columns.push_back({field, parse_uint(width).value_or(0), side == ".", suffix});
+    }
+    return columns;
+}
+
+std::string slurm_duration(int64_t ns, bool is_short) {
+    const int64_t seconds = std::max<int64_t>(0, ns) / kSecond, minutes = seconds / 60, hours = minutes / 60;
+    if (hours >= 24)
+        return fmt::format("{}-{:02}:{:02}:{:02}", hours / 24, hours % 24, minutes % 60, seconds % 60);
+    if (hours == 0 && is_short) return fmt::format("{}:{:02}", minutes, seconds % 60);
+    return fmt::format("{:0{}}:{:02}:{:02}", hours, is_short ? 1 : 2, minutes % 60, seconds % 60);
+}
+
+std::string slurm_time(int64_t unix_ns, std::string_view absent) {
+    return unix_ns == 0 ? std::string(absent)
+                        : format_local_rfc3339(unix_ns).substr(0, sizeof "2000-01-01T00:00:00" - 1);
+}
+
+}  // namespace drover::cli::slurm

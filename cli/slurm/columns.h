@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+// The output formats of squeue and sinfo, such as "%.18i %j", and Slurm's ways to write times. Pure.
+#pragma once
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+
+namespace drover::cli::slurm {
+
+struct Column {
+    std::string field;  // empty for literal text
+    size_t width = 0;   // 0: as needed
+    bool right = false;
+    std::string suffix = {};
+
+    std::string cell(std::string_view value, bool cuts = true) const;
+};
+Result<std::vector<Column>> parse_columns(std::string_view format);
+
+// "1-02:03:04"; the short form omits leading zeros, as in "3:04".
+std::string slurm_duration(int64_t ns, bool is_short);
+std::string slurm_time(int64_t unix_ns, std::string_view absent);  // in the local zone
+
+}  // namespace drover::cli::slurm

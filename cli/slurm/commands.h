@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// Slurm's commands, as front ends to runs. Each returns its exit code.
+#pragma once
+#include "api/client/client.h"
+#include "cli/framework/command.h"
+#include "cli/slurm/options.h"
+
+namespace drover::cli::slurm {
+
+struct Call {
+    std::string command;
+    Options options;
+    std::vector<std::string> args;
+    Streams& io;
+
+    void warn(std::string_view text) const;
+    void report(const Error& error) const;
+    // Prints the warnings about ignored options, and fails for refused ones.
+    Status review(bool is_step = false) const;
+};
+
+// An empty name selects the user's default namespace.
+Result<api::Client> connect_to(const std::string& ns);
+
+Result<int> sbatch(Call& call);
+Result<int> srun(Call& call);
+Result<int> squeue(Call& call);
+Result<int> sacct(Call& call);
+Result<int> scancel(Call& call);
+Result<int> scontrol(Call& call);
+Result<int> sinfo(Call& call);
+Result<int> sacctmgr(Call& call);
+
+bool is_command(std::string_view name);
+
+}  // namespace drover::cli::slurm

@@ -1,0 +1,232 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/slurm/job_fields.h"
+
+#include <filesystem>
+
+#include "base/file_pattern.h"
+#include "cli/framework/support.h"
+#include "cli/slurm/columns.h"
+#include "cli/submit/run_spec.h"
+#include "model/runs.h"
+
+namespace drover::cli::slurm {
+namespace {
+
+int64_t index_count(const model::Run& run) {
+    int64_t total = 0;
+    for (const auto& [status, count] : run.counts()) total += count;
+    return std::max<int64_t>(1, total);
+}
+
+int64_t node_count(const JobRow& row) {
+    return row.indexes.empty() ? index_count(*row.run) : 1;
+}
+
+int64_t cpu_count(const JobRow& row) {
+    return node_count(row) * std::max<int64_t>(1, row.run->cores());
+}
+
+int64_t node_gpus(const JobRow& row) {
+    return static_cast<int64_t>(row.run->gpus()) / index_count(*row.run);
+}
+
+int64_t elapsed(const FieldReader& in, const JobRow& row) {
+    return row.result.start_time() == 0
+               ? 0
+               : std::max<int64_t>(
+                     0, (row.ended() ? row.result.finish_time() : in.now) - row.result.start_time());
+}
+
+std::string memory_text(int64_t mb) {
+    return mb % 1024 == 0 ? fmt::format("{}G", mb / 1024) : fmt::format("{}M", mb);
+}
+
+std::string time_text(const FieldReader& in, int64_t time) {
+    return slurm_time(time, in.style == FieldStyle::Queue ? "N/A" : "Unknown");
+}
+
+std::string limit_text(const FieldReader& in, const JobRow& row, int64_t used) {
+    return row.run->time_limit() == 0
+               ? "UNLIMITED"
+               : slurm_duration(row.run->time_limit() - used, in.style == FieldStyle::Queue);
+}
+
+std::string state_field(FieldReader& in, const JobRow& row) {
+    const bool names_user =
+        in.style == FieldStyle::Accounting && row.state == "CANCELLED" && !row.run->stopped_by().empty();
+    return names_user ? "CANCELLED by " + row.run->stopped_by() : std::string(row.state);
+}
+
+// A record does not tell a signal from the code that a shell gives for it.
+std::string exit_field(FieldReader& /*in*/, const JobRow& row) {
+    if (row.result.status() != model::kRunFailed) return "0:0";
+    const int64_t code = std::max<int64_t>(1, row.result.exit_code());
+    return code > 128 && code < 160 ? fmt::format("0:{}", code - 128) : fmt::format("{}:0", code);
+}
+
+std::string reason_field(FieldReader& /*in*/, const JobRow& row) {
+    const auto& run = *row.run;
+    if (row.result.status() == model::kRunSkipped) return "DependencyNeverSatisfied";
+    if (row.result.status() == model::kRunHeld) return "JobHeldUser";
+    if (row.state == "FAILED") return row.result.exit_code() == 0 ? "JobLaunchFailure" : "NonZeroExitCode";
+    if (row.state != "PENDING") return "None";
+    if (run.awaits_dependency()) return "Dependency";
+    const auto running = run.counts().find(std::string(model::kRunRunning));
+    return running != run.counts().end() && running->second == run.max_concurrent() ? "JobArrayTaskLimit"
+                                                                                    : "Resources";
+}
+
+std::string resources_field(FieldReader& /*in*/, const JobRow& row) {
+    const int64_t nodes = node_count(row), gpus = nodes * node_gpus(row);
+    return fmt::format("cpu={},{}mem={},node={}", cpu_count(row),
+                       gpus > 0 ? fmt::format("gres/gpu={},", gpus) : "",
+                       memory_text(nodes * row.run->memory_mb()), nodes);
+}
+
+std::string end_field(FieldReader& in, const JobRow& row) {
+    const bool expects =
+        row.state == "RUNNING" && in.style != FieldStyle::Accounting && row.run->time_limit() > 0;
+    return time_text(in, expects ? row.result.start_time() + std::min(row.run->time_limit(), INT64_MAX / 2)
+                                 : row.result.finish_time());
+}
+
+const model::Task& first_task(FieldReader& in, const JobRow& row) {
+    const auto& groups = in.job(row).task_groups();
+    return groups.empty() || groups[0].tasks().empty() ? model::Task::default_instance() : groups[0].tasks(0);
+}
+
+std::string meta_text(FieldReader& in, const JobRow& row, const std::string& key) {
+    const auto& meta = in.job(row).meta();
+    return meta.contains(key) ? meta.at(key) : in.style == FieldStyle::Accounting ? "" : "(null)";
+}
+
+std::string directory_field(FieldReader& in, const JobRow& row) {
+    const auto& config = first_task(in, row).config().fields();
+    return config.contains("work_dir") ? config.at("work_dir").string_value() : "";
+}
+
+std::string file_text(FieldReader& in, const JobRow& row, const std::string& pattern) {
+    if (pattern.empty()) return "";
+    return std::filesystem::path(directory_field(in, row)) /
+           expand_file_pattern(pattern, {{'A', std::to_string(row.run->number())},
+                                         {'a', row.values.empty() ? "0" : std::to_string(row.values[0])},
+                                         {'j', std::to_string(row.number())},
+                                         {'N', row.nodes.empty() ? "%N" : row.nodes[0]},
+                                         {'x', row.run->name()}});
+}
+
+std::string error_file_field(FieldReader& in, const JobRow& row) {
+    const auto& init = first_task(in, row).init();
+    return file_text(in, row, init.error().empty() ? init.output() : init.error());
+}
+
+std::string user_field(FieldReader& /*in*/, const JobRow& row) {
+    return row.run->submitter().empty() ? local_login_name() : row.run->submitter();
+}
+
+std::string nodes_or_reason_field(FieldReader& in, const JobRow& row) {
+    return row.state == "PENDING" ? "(" + reason_field(in, row) + ")" : join(row.nodes, ",");
+}
+
+std::string nodes_field(FieldReader& in, const JobRow& row) {
+    return row.nodes.empty() && in.style == FieldStyle::Accounting ? "None assigned" : join(row.nodes, ",");
+}
+
+std::string memory_field(FieldReader& in, const JobRow& row) {
+    return memory_text(row.run->memory_mb() * (in.style == FieldStyle::Accounting ? node_count(row) : 1));
+}
+
+std::string gres_field(FieldReader& /*in*/, const JobRow& row) {
+    return row.run->gpus() > 0 ? fmt::format("gres:gpu:{}", node_gpus(row)) : "N/A";
+}
+
+std::string peak_memory_field(FieldReader& /*in*/, const JobRow& row) {
+    return row.result.has_usage() ? fmt::format("{}K", row.result.usage().peak_memory_mb() << 10) : "";
+}
+
+std::string restarts_field(FieldReader& /*in*/, const JobRow& row) {
+    return std::to_string(std::max<int64_t>(0, row.result.attempts() - (row.state == "PENDING" ? 0 : 1)));
+}
+
+std::string elapsed_field(FieldReader& in, const JobRow& row) {
+    return slurm_duration(elapsed(in, row), in.style == FieldStyle::Queue);
+}
+
+using In = FieldReader&;
+using Of = const JobRow&;
+
+constexpr auto kJobFields = std::to_array<JobField>({
+    {"JobID JobArrayID i", "JOBID", 12, [](In, Of row) { return row.id(); }},
+    {"JobIDRaw A", "JOBID", 12, [](In, Of row) { return std::to_string(row.number()); }},
+    {"ArrayJobID F", "ARRAY_JOB_ID", 12, [](In, Of row) { return std::to_string(row.run->number()); }},
+    {"ArrayTaskID K", "ARRAY_TASK_ID", 12,
+     [](In, Of row) { return row.values.empty() ? "N/A" : row.array_text(); }},
+    {"JobName Name j", "NAME", 10, [](In, Of row) { return row.run->name(); }},
+    {"User UserName u", "USER", 9, user_field},
+    {"Account a", "ACCOUNT", 10, [](In, Of row) { return row.run->namespace_(); }},
+    {"Partition P", "PARTITION", 10, [](In, Of row) { return row.run->node_pool(); }},
+    {"Priority Q p", "PRIORITY", 10, [](In, Of row) { return std::to_string(row.run->priority()); }},
+    {"State JobState T", "STATE", 10, state_field},
+    {"StateCompact t", "ST", 2, [](In, Of row) { return std::string(short_state(row.state)); }},
+    {"ExitCode DerivedExitCode", "EXIT_CODE", 8, exit_field},
+    {"Reason r", "REASON", 22, reason_field},
+    {"ReasonList R", "NODELIST(REASON)", 22, nodes_or_reason_field},
+    {"NodeList N", "NODELIST", 15, nodes_field},
+    {"BatchHost B", "EXEC_HOST", 15, [](In, Of row) { return row.nodes.empty() ? "n/a" : row.nodes[0]; }},
+    {"NNodes NumNodes AllocNodes D", "NODES", 8, [](In, Of row) { return std::to_string(node_count(row)); }},
+    {"AllocCPUS NCPUS NumCPUs ReqCPUS C", "CPUS", 10,
+     [](In, Of row) { return std::to_string(cpu_count(row)); }},
+    {"ReqMem MinMemory m", "MIN_MEMORY", 10, memory_field},
+    {"Gres tres-per-node b", "TRES_PER_NODE", 12, gres_field},
+    {"AllocTRES ReqTRES TRES tres-alloc", "TRES_ALLOC", 10, resources_field},
+    {"Submit SubmitTime V", "SUBMIT_TIME", 19,
+     [](In in, Of row) { return time_text(in, row.run->submit_time()); }},
+    {"Start StartTime S", "START_TIME", 19,
+     [](In in, Of row) { return time_text(in, row.result.start_time()); }},
+    {"End EndTime e", "END_TIME", 19, end_field},
+    {"Elapsed TimeUsed RunTime M", "TIME", 10, elapsed_field},
+    {"ElapsedRaw", "ELAPSED", 10, [](In in, Of row) { return std::to_string(elapsed(in, row) / kSecond); }},
+    {"Timelimit l", "TIME_LIMIT", 10, [](In in, Of row) { return limit_text(in, row, 0); }},
+    {"TimeLeft L", "TIME_LEFT", 10, [](In in, Of row) { return limit_text(in, row, elapsed(in, row)); }},
+    {"CPUTime", "CPU_TIME", 10,
+     [](In in, Of row) { return slurm_duration(elapsed(in, row) * cpu_count(row), false); }},
+    {"TotalCPU", "TOTAL_CPU", 10,
+     [](In, Of row) { return slurm_duration(row.result.usage().cpu_time(), false); }},
+    {"MaxRSS", "MAX_RSS", 10, peak_memory_field},
+    {"Restarts RestartCnt", "RESTART_COUNT", 8, restarts_field},
+    {"Comment k", "COMMENT", 14, [](In in, Of row) { return meta_text(in, row, "comment"); }},
+    {"Command o", "COMMAND", 20, [](In in, Of row) { return meta_text(in, row, "command"); }},
+    {"WorkDir Z", "WORK_DIR", 20, directory_field},
+    {"StdOut", "STDOUT", 20,
+     [](In in, Of row) { return file_text(in, row, first_task(in, row).init().output()); }},
+    {"StdErr", "STDERR", 20, error_file_field},
+    {"SystemComment", "SYSTEM_COMMENT", 15, [](In, Of row) { return row.run->description(); }},
+    {"RunID", "RUN_ID", 20, [](In, Of row) { return row.run->job_id(); }},
+});
+
+}  // namespace
+
+std::span<const JobField> job_fields() {
+    return kJobFields;
+}
+
+Result<const JobField*> find_job_field(const std::string& name) {
+    std::vector<std::string> known;
+    for (const auto& field : kJobFields)
+        for (const auto& one : split(field.names, ' ')) {
+            if (name.size() == 1 ? one == name : to_lower(one) == to_lower(name)) return &field;
+            if ((one.size() == 1) == (name.size() == 1)) known.push_back(one);
+        }
+    return make_error(Code::InvalidArgument, "the field {:?} is not supported: expected one of {}", name,
+                      join(known, " "));
+}
+
+const model::Job& FieldReader::job(const JobRow& row) {
+    if (std::exchange(loaded_, row.run.get()) == row.run.get()) return job_;
+    job_.Clear();
+    if (auto client = connect_to(row.run->namespace_()); client && !row.run->archived())
+        static_cast<void>(client->get_message(job_path(row.run->job_id()), job_));
+    return job_;
+}
+
+}  // namespace drover::cli::slurm

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// The fields that squeue, sacct and scontrol can print about a job.
+#pragma once
+#include "cli/slurm/job_rows.h"
+
+namespace drover::cli::slurm {
+
+enum class FieldStyle { Queue, Accounting, Control };
+
+class FieldReader;
+struct JobField {
+    std::string_view
+        names;  // separated by spaces; the first is sacct's heading, and a letter is squeue's code
+    std::string_view queue_heading;
+    size_t accounting_width;
+    std::string (*read)(FieldReader&, const JobRow&);
+};
+std::span<const JobField> job_fields();
+// Only the case of a single letter matters.
+Result<const JobField*> find_job_field(const std::string& name);
+
+class FieldReader {
+ public:
+    explicit FieldReader(FieldStyle of) : style(of) {}
+    // The job is read on demand. It is empty if it has been garbage-collected.
+    const model::Job& job(const JobRow& row);
+
+    const FieldStyle style;
+    const int64_t now = unix_now();
+
+ private:
+    const model::Run* loaded_ = nullptr;
+    model::Job job_;
+};
+
+}  // namespace drover::cli::slurm

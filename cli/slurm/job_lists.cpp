@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+// squeue and sacct.
+#include <re2/re2.h>
+
+#include <ctime>
+
+#include "base/strings.h"
+#include "cli/slurm/columns.h"
+#include "cli/slurm/job_fields.h"
+
+namespace drover::cli::slurm {
+namespace {
+
+std::vector<std::string> listed_ids(const Options& options) {
+    return options.has("jobs") ? std::vector{options.text("jobs")} : std::vector<std::string>();
+}
+
+Status check_listing(const Call& call) {
+    if (!call.args.empty())
+        return make_error(Code::InvalidArgument, "unexpected argument {:?}: name jobs with --jobs",
+                          call.args[0]);
+    return call.review();
+}
+
+Result<std::vector<Column>> queue_columns(const Options& options) {
+    if (!options.has("Format"))
+        return parse_columns(options.text("format", options.has("long")
+                                                        ? "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
+                                                        : "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"));
+    std::vector<Column> columns;
+    for (const auto& item : options.list("Format")) {
+        std::string field, side, width, suffix;
+        if (!RE2::FullMatch(item, R"(([\w-]+)(?::(\.?)(\d{0,4})(.*))?)", &field, &side, &width, &suffix))
+            return options.invalid("Format", "fields such as JobID,Name:.30");
+        columns.push_back({field, parse_uint(width).value_or(item == field ? 20 : 0), side == ".", suffix});
+    }
+    return columns;
+}
+
+// Returns Unix seconds.
+Result<int64_t> time_bound(const Options& options, const std::string& name, const std::string& absent) {
+    static const std::map<std::string, int64_t> kUnits = {{"", 1},        {"second", 1},   {"minute", 60},
+                                                          {"hour", 3600}, {"day", 86'400}, {"week", 604'800}};
+    const auto text = options.text(name, absent);
+    const std::time_t now = unix_now() / kSecond;
+    std::string unit;
+    if (text == "now") return now;
+    if (int count = 0;
+        RE2::FullMatch(text, R"(now([+-]\d+)([a-z]*?)s?)", &count, &unit) && kUnits.contains(unit))
+        return now + count * kUnits.at(unit);
+    for (const char* format :
+         {"%Y-%m-%dT%T", "%Y-%m-%dT%R", "%Y-%m-%d", "%m/%d/%y", "%m/%d", "%T", "%R", "today", "midnight"}) {
+        std::tm time{};
+        ::localtime_r(&now, &time);
+        time.tm_hour = time.tm_min = time.tm_sec = 0;
+        time.tm_isdst = -1;
+        if (const char* end = ::strptime(text.c_str(), format, &time); end != nullptr && *end == '\0')
+            return std::mktime(&time);
+    }
+    return options.invalid(name, "a time such as 2027-01-31T08:00, today or now-2days");
+}
+
+class AccountingTable {
+ public:
+    explicit AccountingTable(const Options& options)
+        : options_(options), parsable_(options.has("parsable") || options.has("parsable2")) {}
+
+    Status add_column(const std::string& item) {
+        std::string name, side, width;
+        if (!RE2::FullMatch(item, R"(\s*([\w-]{2,})(?:%([+-]?)(\d{1,4}))?)", &name, &side, &width))
+            return options_.invalid("format", "fields such as JobID,JobName%30");
+        DROVER_TRY(const auto* field, find_job_field(name));
+        for (const auto& known : split(field->names, ' '))
+            if (to_lower(known) == to_lower(name)) name = known;
+        fields_.push_back(field);
+        columns_.push_back({name, parsable_ ? 0 : parse_uint(width).value_or(field->accounting_width),
+                            width.empty() ? !name.starts_with("JobID") : side != "-",
+                            parsable_ ? options_.text("delimiter", "|") : " "});
+        return {};
+    }
+
+    std::vector<std::string> lines(const std::vector<JobRow>& rows) {
+        if (options_.has("parsable2")) columns_.back().suffix.clear();
+        std::vector<std::string> out;
+        if (!options_.has("noheader")) out.push_back(line([&](size_t at) { return columns_[at].field; }));
+        if (!options_.has("noheader") && !parsable_)
+            out.push_back(line([&](size_t at) { return std::string(columns_[at].width, '-'); }));
+        FieldReader reader(FieldStyle::Accounting);
+        for (const auto& row : rows)
+            out.push_back(line([&](size_t at) {
+                auto value = fields_[at]->read(reader, row);
+                const size_t width = columns_[at].width;
+                return width > 0 && fmt::format("{:.{}}", value, width) != value
+                           ? fmt::format("{:.{}}+", value, width - 1)
+                           : value;
+            }));
+        return out;
+    }
+
+ private:
+    std::string line(const std::function<std::string(size_t)>& value) const {
+        std::string text;
+        for (size_t at = 0; at < columns_.size(); ++at) text += columns_[at].cell(value(at));
+        return text;
+    }
+
+    const Options& options_;
+    const bool parsable_;
+    std::vector<Column> columns_;
+    std::vector<const JobField*> fields_;
+};
+
+}  // namespace
+
+Result<int> squeue(Call& call) {
+    const auto& options = call.options;
+    DROVER_CHECK(check_listing(call));
+    DROVER_TRY(const auto columns, queue_columns(options));
+    std::vector<const JobField*> fields;
+    std::string text;
+    for (const auto& column : columns) {
+        DROVER_TRY(const auto* field, column.field.empty() ? nullptr : find_job_field(column.field));
+        fields.push_back(field);
+        text += column.cell(field ? field->queue_heading : "");
+    }
+    const auto ids = listed_ids(options);
+    api::QueryParams query = {{"unfinished", "true"}};
+    if (options.has("states"))
+        query = {{"ended_after", std::to_string(unix_now() / kSecond - kQueueMemorySeconds)}};
+    DROVER_TRY(auto rows, select_jobs(options, ids, query));
+    if (rows.empty() && options.list("jobs").size() == 1) {
+        DROVER_TRY(const auto known, find_jobs(ids));
+        if (known.empty()) return unknown_job();
+    }
+    if (!options.has("states")) std::erase_if(rows, std::mem_fn(&JobRow::ended));
+    std::ranges::stable_partition(rows, [](const JobRow& row) { return row.state == "PENDING"; });
+    if (!options.has("array")) merge_pending(rows);
+    std::vector<std::string> lines;
+    if (!options.has("noheader")) lines.push_back(text);
+    FieldReader reader(FieldStyle::Queue);
+    for (const auto& row : rows) {
+        auto& line = lines.emplace_back();
+        for (size_t at = 0; at < columns.size(); ++at)
+            line += columns[at].cell(fields[at] ? fields[at]->read(reader, row) : "",
+                                     !fields[at] || !fields[at]->queue_heading.starts_with("TIME"));
+    }
+    if (!lines.empty()) call.io.data_line(join(lines, "\n"));
+    return kExitOk;
+}
+
+Result<int> sacct(Call& call) {
+    const auto& options = call.options;
+    DROVER_CHECK(check_listing(call));
+    AccountingTable table(options);
+    auto items = options.list("format");
+    if (items.empty())
+        items = split(options.has("brief") ? "JobID,State,ExitCode"
+                                           : "JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode",
+                      ',');
+    for (const auto& item : items) DROVER_CHECK(table.add_column(item));
+    DROVER_TRY(const int64_t since,
+               time_bound(options, "starttime", options.has("jobs") ? "1971-01-01" : "today"));
+    DROVER_TRY(const int64_t until, time_bound(options, "endtime", "now"));
+    api::QueryParams query = {{"ended_after", std::to_string(std::max<int64_t>(0, since))}};
+    if (!options.has("jobs") && !options.has("user") && !options.has("allusers"))
+        query.emplace_back("mine", "true");
+    DROVER_TRY(auto rows, select_jobs(options, listed_ids(options), query));
+    if (options.text("endtime", "now") != "now")  // the servers' clock may be ahead
+        std::erase_if(rows, [&](const JobRow& row) { return row.run->submit_time() / kSecond > until; });
+    if (const auto lines = table.lines(rows); !lines.empty()) call.io.data_line(join(lines, "\n"));
+    return kExitOk;
+}
+
+}  // namespace drover::cli::slurm
