@@ -7,6 +7,11 @@ variables {
   memory     = 2048 # MB, for spark.executor.memory, the JVM's overhead and Python workers
   gpus       = 0
   limit      = "4h"
+  namespace  = "{}" # the output of `drover namespace inspect NAME`
+}
+
+locals {
+  volumes = try([for volume in jsondecode(var.namespace).Runs.Volumes : volume], [])
 }
 
 job "spark-executor" {
@@ -40,6 +45,16 @@ job "spark-executor" {
       port "blocks" {}
     }
 
+    dynamic "volume" {
+      for_each = local.volumes
+      labels   = [volume.value.Name]
+      content {
+        type      = "host"
+        source    = volume.value.Name
+        read_only = volume.value.ReadOnly
+      }
+    }
+
     task "executor" {
       driver      = "exec"
       kill_signal = "SIGTERM"
@@ -56,6 +71,17 @@ job "spark-executor" {
       config {
         command = "/bin/sh"
         args    = ["${NOMAD_TASK_DIR}/executor.sh"]
+
+        # Otherwise, output to a path outside the volumes would succeed and be lost.
+        readonly_rootfs = true
+      }
+
+      dynamic "volume_mount" {
+        for_each = local.volumes
+        content {
+          volume      = volume_mount.value.Name
+          destination = volume_mount.value.Path
+        }
       }
 
       resources {

@@ -2,6 +2,7 @@
 """A cluster from `cluster init` with two clients, whose exec tasks see the frameworks and simulated GPUs."""
 import os
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 from typing import Any
@@ -20,10 +21,12 @@ class FrameworkTest(unittest.TestCase):
     """Shares the cluster among the cases of a class. Jobs run in a `baseline` namespace."""
     cluster: Any
     server: Any
+    shared: Path  # the host volume "shared" of both clients
 
     @classmethod
     def setUpClass(cls) -> None:
         require((PROGRAMS / "installed").exists(), "the frameworks are not installed (run tests/frameworks/install)")
+        cls.shared = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.cluster = RecommendedCluster(servers=1, clients=2)
         cls.addClassCleanup(cls.cluster.destroy)
         cls.server, = cls.cluster.servers
@@ -32,6 +35,7 @@ class FrameworkTest(unittest.TestCase):
         hosts = "".join(f"{agent.ip} {agent.name}\n" for agent in cls.cluster.agents)
         for agent in cls.cluster.agents:
             agent.add_config(f"client {{\nchroot_env {{\n{chroot_env}}}\n}}")
+            agent.add_config(f'client {{\nhost_volume "shared" {{ path = "{cls.shared}" }}\n}}')
             root = agent.machine.root
             (root / "etc/nsswitch.conf").write_text("hosts: files\n")
             (root / "etc/hosts").write_text("127.0.0.1 localhost\n" + hosts)

@@ -36,6 +36,10 @@ def meet(rows: object) -> Iterator[dict[str, object]]:
 def run_step(context: Any, step: str) -> object:
     if step == "shuffle":
         return sorted(context.parallelize(range(1000), 6).map(keyed).reduceByKey(operator.add, 4).collect())
+    if step.startswith("save "):
+        path = step.removeprefix("save ")
+        context.parallelize(range(10), 2).saveAsTextFile(path)
+        return sorted(context.textFile(path).map(int).collect())
     if step == "everywhere":
         return context.parallelize(range(2), 2).barrier().mapPartitions(meet).collect()
     return context.parallelize(range(int(step)), int(step)).mapPartitions(wait_for_release).collect()

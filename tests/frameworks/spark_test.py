@@ -215,6 +215,26 @@ class Spark4(FrameworkTest):
         self.assertEqual(app.run("shuffle"), SUMS)
         self.assertEqual(len(self.children()), 4)
 
+    def test_shared_volumes(self) -> None:
+        def set_runs(block: str) -> None:
+            self.server.cli("namespace", "apply", "-", stdin=f'name = "{NAMESPACE}"\nruns {{\n{block}\n}}')
+
+        self.shared.chmod(0o777)
+        self.server.machine.ok("mkdir /var/lib/shared")
+        self.server.machine.ok(f"mount --bind {self.shared} /var/lib/shared")
+        set_runs('volume "shared" { path = "/var/lib/shared" }')
+        self.addCleanup(set_runs, "")
+        self.assert_fails(self.submit({}), "does not mount the shared volume at /var/lib/shared")
+
+        self.register_executor(namespace=self.server.cli("namespace", "inspect", NAMESPACE).stdout)
+        # The driver and the executors are different users here.
+        app = self.submit({"executor.instances": 1, "hadoop.fs.permissions.umask-mode": "000"})
+        self.assertEqual(app.run("save /var/lib/shared/numbers"), list(range(10)))
+        self.assertEqual((self.shared / "numbers/part-00000").read_text().split(), list("01234"))
+        app.begin("save /run/unshared")
+        self.assertNotEqual(app.finish(), 0)
+        self.assertIn("Mkdirs failed to create file:/run/unshared", app.log())
+
     def test_killed_driver(self) -> None:
         app = self.submit({"executor.instances": 4})
         app.begin("1")

@@ -25,6 +25,7 @@ object Api {
   private lazy val json = new ObjectMapper
 
   def job(id: String): JsonNode = call("GET", s"/v1/job/${escape(id)}")
+  def namespace(name: String): JsonNode = call("GET", s"/v1/namespace/${escape(name)}")
 
   /** Builds a request. `name` must be unique: it is the idempotency token, and part of the child's ID. */
   def request(parent: String, name: String, payload: String): Dispatch = Dispatch(

@@ -14,7 +14,7 @@ final class LaunchScript(sc: SparkContext, appId: String) {
   private val conf = sc.conf
   private val gpus = conf.getInt("spark.executor.resource.gpu.amount", 0)
 
-  /** Fails if the job cannot run executors of the configured size. */
+  /** Fails if the job cannot run executors of the configured size, or lacks a shared volume. */
   def check(job: JsonNode): Unit = {
     def fail(problem: String): Nothing = throw new SparkException(s"drover: job ${job.path("ID")} $problem")
     val task = job.at("/TaskGroups/0/Tasks")
@@ -28,6 +28,14 @@ final class LaunchScript(sc: SparkContext, appId: String) {
     val devices = executor.at("/Resources/Devices")
     val found = (0 until devices.size).map(devices.get(_).path("Count").asInt).sum
     if (found < gpus) fail(s"has $found GPUs; expected the $gpus of spark.executor.resource.gpu.amount")
+    val namespace = job.path("Namespace").asText
+    val mounted = executor.path("VolumeMounts").findValuesAsText("Destination")
+    Api.namespace(namespace).at("/Runs/Volumes").findValuesAsText("Path").forEach { path =>
+      if (!mounted.contains(path)) {
+        fail(s"does not mount the shared volume at $path; register it with " +
+          s"""-var namespace="$$(drover namespace inspect $namespace)"""")
+      }
+    }
   }
 
   def apply(id: String): String = {
