@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Callable
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path += [str(ROOT / "tests" / folder) for folder in ("support", "cluster", "compat", "csi", "long")]
+sys.path += [str(ROOT / "tests" / folder) for folder in ("support", "cluster", "compat", "csi", "long", "launcher")]
 import acl_cost  # noqa: E402
 import cluster_scale  # noqa: E402
 import container_cost  # noqa: E402
@@ -22,6 +22,7 @@ import feature_cost  # noqa: E402
 import image_pull  # noqa: E402
 import request_cost  # noqa: E402
 import server_cost  # noqa: E402
+import slurm_cost  # noqa: E402
 import task_cost  # noqa: E402
 import trace_results  # noqa: E402
 from harness import Options, Table  # noqa: E402
@@ -41,6 +42,7 @@ TABLES: dict[str, Callable[[Options], Table]] = {
     "acls": acl_cost.acls,
     "scale": cluster_scale.scale,
     "scheduler": cluster_scale.scheduler,
+    "slurm": slurm_cost.commands,
     "packing": trace_results.packing,
     "waits": trace_results.waits,
 }
@@ -114,6 +116,8 @@ def main() -> int:
         names = [name for name in names if name not in TRACE_TABLES]
     targets = [program for name in names for program in PROGRAMS.get(name, [])]
     if subprocess.call(["cmake", "--build", BUILD, "--target", "drover_product", *targets]) != 0:
+        return 1
+    if "slurm" in names and subprocess.call([ROOT / "tests/slurm/install"]) != 0:
         return 1
     RESULTS.mkdir(exist_ok=True)
     failed = []

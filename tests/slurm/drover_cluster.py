@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Starts drover with ACLs and a `baseline` namespace, and puts its Slurm commands on the user's PATH."""
+import os
+import re
+from pathlib import Path
+from typing import Any
+
+from batch_cluster import ACCOUNT, CPUS, FEATURES, GPUS, MEMORY_MB, UID, USER, BatchCluster
+from drover import wait_for
+from network import BRIDGE_ADDRESS, run
+from require import BUILD
+from token_agent import TokenAgent
+
+CLIENT = """name = "{name}"
+client {{
+  network_interface = "eth0"
+  memory_total_mb   = {memory}
+  meta {{ features = "{features}" }}
+  host_volume "home" {{ path = "{homes}" }}
+  host_volume "software" {{ path = "{software}" }}
+}}
+"""
+NAMESPACE = """name = "{name}"
+isolation = "baseline"
+runs {{
+  volume "home" {{ path = "{homes}" }}
+  volume "software" {{
+    path      = "{software}"
+    read_only = true
+  }}
+  users = {{ {user} = "{uid}:{uid}" }}
+}}
+"""
+# Preloaded into agents whose cores are simulated. A cpuset with cores that the machine lacks stays as it
+SIMULATED_CORES = """// was.
+#include <errno.h>
+#include <linux/magic.h>
+#include <sys/syscall.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+ssize_t write(int fd, const void* data, size_t size) {
+    const ssize_t written = syscall(SYS_write, fd, data, size);
+    struct statfs where;
+    if (written >= 0 || (errno != ERANGE && errno != EINVAL) || fstatfs(fd, &where) != 0) return written;
+    return where.f_type == CGROUP_SUPER_MAGIC || where.f_type == CGROUP2_SUPER_MAGIC ? (ssize_t)size : -1;
+}
+"""
+POLICY = f'namespace "{ACCOUNT}" {{ policy = "write" }}\nnode {{ policy = "read" }}'
+
+
+class LoginHost:
+    address = BRIDGE_ADDRESS
+    enter: list[str] = []
+
+
+class DroverCluster(BatchCluster):
+    server_config = 'server { heartbeat_grace = "1h" }'
+
+    def start(self) -> None:
+        run("cc", "-shared", "-fPIC", "-o", f"{self.root}/cores.so", str(self.write("cores.c", SIMULATED_CORES)))
+        paths = {"homes": self.home.parent, "software": self.software}
+        server = self.server = self.agent(self.server_config, client=False, host=LoginHost)
+        server.token = wait_for("the ACL bootstrap", lambda: server.put("/v1/acl/bootstrap"))["SecretID"]
+        self.clients = {name: self.client(name, **paths) for name in self.nodes}
+        for client in self.clients.values():
+            client.token = server.token
+            client.wait_ready()
+        wait_for("the GPUs", lambda: all(server.get(f"/v1/node/{node['ID']}")["NodeResources"]["Devices"]
+                                         for node in server.get("/v1/nodes")))
+        wait_for("the feature level", lambda: "raised the feature level" in server.log())
+        server.cli("namespace", "apply", "-", stdin=NAMESPACE.format(name=ACCOUNT, user=USER, uid=UID, **paths))
+        server.put("/v1/acl/policy/team", {"Name": "team", "Rules": POLICY})
+        token = server.put("/v1/acl/token", {"Name": USER, "Type": "client", "Policies": ["team"]})["SecretID"]
+        self.callback(self.print_task_errors)
+        # The user may have no access to the build. Tasks do not see this path, like an archive's in /opt.
+        prefix = self.root / "drover"
+        prefix.mkdir()
+        self.mount("-o", "bind,ro", BUILD, str(prefix))
+        self.env |= {"DROVER_ADDR": server.address, "DROVER_TOKEN": token, "DROVER_NAMESPACE": ACCOUNT,
+                     "PATH": f"{prefix}/libexec/drover/slurm:{prefix}/bin:{self.env['PATH']}", "PARTITION": "default"}
+
+    def print_task_errors(self) -> None:
+        """Prints the errors that reached no output file, such as those of a job that could not start."""
+        for alloc in self.server.get(f"/v1/allocations?namespace={ACCOUNT}"):
+            if alloc["ClientStatus"] == "failed":
+                log = self.server.cli("alloc", "logs", "-stderr", f"-namespace={ACCOUNT}", alloc["ID"], ok=False).stdout
+                errors = [event["DisplayMessage"] for state in (alloc["TaskStates"] or {}).values()
+                          for event in state["Events"] if "Failure" in event["Type"]]
+                if log or errors:
+                    print(f"{alloc['JobID']} on {alloc['NodeName']}:", log.strip(), *errors)
+
+    def client(self, name: str, **paths: object) -> TokenAgent:
+        nvml = f"{BUILD}/lib/drover/fake-nvml"
+        assert os.path.isdir(nvml), f"{nvml} is not built (run ./run-tests build)"
+        gpus = self.write(f"gpus-{name}", "".join(
+            f"gpu uuid=GPU-{name}-{i} name=A100 bus={i + 1} minor={i} mib=40960 used_mib=100 utilization=87\n"
+            for i in range(GPUS)))
+        env = {"LD_LIBRARY_PATH": nvml, "DROVER_FAKE_GPUS": str(gpus), "HWLOC_SYNTHETIC": f"pack:1 core:{CPUS} pu:1",
+               "LD_PRELOAD": f"{self.root}/cores.so"}
+        return self.agent(CLIENT.format(name=name, memory=MEMORY_MB, features=FEATURES[name], **paths), env=env,
+                          server=False, servers=[f"{BRIDGE_ADDRESS}:{self.server.rpc}"], host=self.nodes[name])
+
+    def agent(self, config: str, **options: Any) -> TokenAgent:
+        agent = TokenAgent("acl { enabled = true }\n" + config, **options)
+        self.push(agent)
+        # Capacity must follow from the simulated cores, so that both systems run as many jobs at once.
+        file = Path(agent.config)
+        file.write_text(re.sub(r"cpu_total_compute = \d+", "", file.read_text()))
+        agent.start(ready=False)
+        return agent
