@@ -38,6 +38,8 @@ class Init {
         sigfillset(&signals_);
         ::sigprocmask(SIG_BLOCK, &signals_, nullptr);
         ::prctl(PR_SET_CHILD_SUBREAPER, 1);
+        for (const char* path : {"/var", "/var/tmp"})
+            ::mkdir(path, 0777);  // trusted path: created as the task
         open_streams(settings_);
         report();  // the command may look for this process at once
         command_ = ::fork();

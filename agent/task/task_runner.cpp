@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <boost/asio/thread_pool.hpp>
+#include <csignal>
 #include <random>
 
 #include "agent/common/client_config.h"
@@ -22,7 +23,9 @@
 #include "agent/task/task_spec.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "drover/signals.h"
 #include "model/status.h"
+#include "plugin-sdk/process/signal_all.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -393,9 +396,13 @@ void TaskRunner::perform(const task_action::SendSignal& action) {
         if (done) done(found.error());
         return;
     }
-    (*found)->signal_task(action.task_id, action.signal, [done](Result<void> result) {
-        if (done) done(std::move(result));
-    });
+    // An init cannot pass SIGSTOP on.
+    const int number = sdk::parse_signal(action.signal).value_or(0);
+    const bool to_all = (number == SIGSTOP || number == SIGCONT) && runs_under_init();
+    (*found)->signal_task(action.task_id, std::string(to_all ? sdk::kAllProcessesPrefix : "") + action.signal,
+                          [done](Result<void> result) {
+                              if (done) done(std::move(result));
+                          });
 }
 
 Status TaskRunner::attached() const {

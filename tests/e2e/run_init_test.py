@@ -43,6 +43,7 @@ class RunInit(unittest.TestCase):
         script = "echo $KEY $NOMAD_ALLOC_INDEX $CUDA_VISIBLE_DEVICES; mkdir /x || touch /var/tmp/x && kill -ALRM $$"
         self.assertEqual(self.shell(f"drover submit sh -c '{script}' || echo $?"), f"{SECRET} 0\n142")
         self.assertIn("Read-only", self.shell("! drover submit mkdir /scratch 2>&1"))
+        self.shell("drover submit -defaults drover mkdir /var/x /var/tmp/x")
 
     def test_a_step_survives_the_agent_and_saves_its_work_when_cancelled(self) -> None:
         (self.home / "train").write_text("trap 'sleep 1; echo saved; exit 0' TERM; touch began; sleep 600 & wait")

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/hooks/init_setup.h"
 
-#include <filesystem>
-
 #include "agent/allocdir/task_files.h"
 #include "base/clock.h"
 #include "base/file_pattern.h"
@@ -57,7 +55,7 @@ Result<init::Entries> init_settings(const TaskContext& context) {
 
 // Returns drover's installation directory as the task sees it. An image lacks the libraries of the CLI.
 std::string mount_programs(TaskContext& context, const std::string& libexec_dir) {
-    std::string prefix = std::filesystem::path(libexec_dir).parent_path().parent_path();
+    std::string prefix = libexec_dir.substr(0, libexec_dir.rfind("/libexec/drover"));
     if (!context.has_own_root()) return prefix;
     auto& mounts = context.config.mounts;
     const auto add = [&](const std::string& source, const std::string& target, bool read_only) {
@@ -73,7 +71,9 @@ std::string mount_programs(TaskContext& context, const std::string& libexec_dir)
     if (context.has_image_users()) return "/.drover";
     for (const std::string path : {"/bin/drover", "/lib/drover", "/libexec/drover/slurm"})
         add(prefix + path, "/.drover" + path, true);
-    if (std::ranges::none_of(mounts, [](const auto& one) { return starts_with("/var/tmp", one.task_path); }))
+    // In a writable root, the init creates it, which leaves /var writable too.
+    if (context.task->config().fields().contains("readonly_rootfs") &&
+        std::ranges::none_of(mounts, [](const auto& one) { return starts_with("/var/tmp", one.task_path); }))
         add(context.dir.task(context.task->name()) + "/tmp", "/var/tmp", false);
     return "/.drover";
 }
