@@ -60,7 +60,11 @@ int run_slurm(const std::vector<std::string>& words, Streams& io) {
     }
     if (!is_command(name)) {
         const bool asked = name == "-h" || name == "-help" || name == "--help";
-        (asked ? io.out : io.err)(help_of("slurm"));
+        (asked ? io.out : io.err)(
+            "Usage: drover slurm path | <command> [<args>...]\n\n"
+            "  Runs sbatch, srun, squeue, sacct, scancel, sinfo or scontrol with Slurm's\n"
+            "  options. 'drover slurm path' prints the directory that has these commands\n"
+            "  under their own names, for your PATH.\n");
         return asked ? kExitOk : kExitError;
     }
     Call call{name, Options(name), {}, io};

@@ -105,7 +105,7 @@ class SharedGpuCluster(unittest.TestCase):
 
     def run_as_alice(self) -> None:
         output = self.next_step()
-        self.assertRegex(output, rf"^user 2001 in {self.home}/alice with GPU-\w+,GPU-\w+\n$")
+        self.assertRegex(output, rf"^user 2001 in {self.home}/alice with 0,1\n$")
         written = self.home / "alice/hello.txt"
         self.assertEqual((written.read_text(), written.stat().st_uid), (output, 2001))
 

@@ -30,6 +30,7 @@ NOMAD_REFUSES = {"durations", "empty-blocks", "everything", "services"}  # they 
 # Leaves out the fields that Nomad 1.11's community edition lacks.
 NOMAD_FIELDS = FIELDS | {name: FIELDS.get(name, {}) | omit(*fields) for name, fields in {
     "Job": ["ConsulNamespace", "VaultNamespace"], "RequestedDevice": ["Memory", "Otherwise"],
+    "DisconnectStrategy": ["WaitUntilLost"],
     "ChangeScript": ["RunOnFirstRender"], "Service": ["PassingOnly"], "UpdateStrategy": ["TemplateDeadline"],
     "Vault": ["Namespace"]}.items()}
 FILES = sorted(path for folder in ("examples", "tests/golden/nomad/job_output", "tests/migrate/jobs")

@@ -54,12 +54,13 @@ FIELDS: Overrides = {
                      **omit("Expose", "Advertise")},
     "SidecarTask": {"Name": "proxy", "KillSignal": "SIGQUIT"},
     "StopWarning": {"Signal": "SIGUSR1"},
-    "Task": {"Driver": "external", "KillSignal": "SIGQUIT",
+    "Task": {"Driver": "external", "KillSignal": "SIGQUIT", "Init": OMIT,
              **omit("Lifecycle", "Kind", "Services", "Identity", "ScalingPolicies", "Schedule", "DispatchPayload")},
     "TaskArtifact": {"GetterSource": "http://127.0.0.1/file", "GetterMode": "file"},
     "TaskCSIPluginConfig": {"Type": "node", "MountDir": "/plugin", "StagePublishBaseDir": "/staging"},
     "TaskGroup": omit("StopAfterClientDisconnect", "MaxClientDisconnect", "PreventRescheduleOnLost", "MaxRunDuration",
-                      "Gang", "MaxConcurrent", "Requeue", "Warning"),
+                      "Gang", "MaxConcurrent", "Requeue", "Warning", "ArrayValues"),
+    "TaskInit": {"Warn": "steps", "Umask": "027"},
     "TaskLifecycle": {"Hook": "prestart"},
     "Template": {**SIGNAL, "ChangeMode": "script", "Perms": "0600", "VaultGrace": OMIT},
     "UpdateStrategy": {"HealthCheck": "manual", "HealthyDeadline": MINUTE, "ProgressDeadline": 2 * MINUTE,
@@ -84,9 +85,10 @@ def mesh_groups() -> list[dict[str, Any]]:
 
 def job_samples() -> list[dict[str, Any]]:
     sidecar = sample("Task", FIELDS, Name="sidecar", Leader=False, Lifecycle=sample("TaskLifecycle", FIELDS),
-                     DispatchPayload={"File": "input"}, Resources={"Cores": 2}, Identity={"Env": True, "File": True})
+                     DispatchPayload={"File": "input"}, Resources={"Cores": 2}, Identity={"Env": True, "File": True},
+                     Driver="exec", Config={"command": "true"}, Init=sample("TaskInit", FIELDS))
     batch = sample("TaskGroup", FIELDS, Tasks=[sample("Task", FIELDS), sidecar], MaxRunDuration=MINUTE,
-                   MaxConcurrent=2, Requeue=False, **omit("Update", "Migrate"))
+                   MaxConcurrent=2, ArrayValues="1-99", Requeue=False, **omit("Update", "Migrate"))
     member = sample("TaskGroup", FIELDS, Gang="name", Update=OMIT)
     worker = sample("TaskGroup", FIELDS, Gang="name", Warning=sample("StopWarning", FIELDS),
                     **omit("Update", "Migrate"))
