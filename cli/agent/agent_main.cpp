@@ -15,7 +15,6 @@
 #include "agent/common/identity.h"
 #include "agent/common/shutdown_limits.h"
 #include "base/clock.h"
-#include "base/code_pages.h"
 #include "base/files.h"
 #include "base/host_port.h"
 #include "base/log.h"
@@ -193,7 +192,6 @@ void extend_stop_timeout(const AgentConfig& config) {
     systemd::notify(fmt::format("EXTEND_TIMEOUT_USEC={}", needed_ns / kMicrosecond));
 }
 
-constexpr timespec kStartupTime{5, 0};  // plugins have started by then, and the node has registered
 constexpr int64_t kSameNs = kSecond;  // sudo and the terminal may both pass one Ctrl-C on
 
 // Ending what runs may take a minute; whoever asks again will not wait for it. Otherwise only work under way
@@ -305,7 +303,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
             streams.line("==> " + notice);
     streams.line("==> Starting drover agent...");
 
-    // Every thread inherits the mask, so only sigtimedwait below sees these. Children get a clean mask when
+    // Every thread inherits the mask, so only sigwaitinfo below sees these. Children get a clean mask when
     // they are made.
     sigset_t waited;
     sigemptyset(&waited);
@@ -327,12 +325,9 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     systemd::notify("READY=1");
     if (flags.stop_tasks) ::kill(::getpid(), SIGPWR);
 
-    for (bool starting = true;;) {
-        const int signal_number = ::sigtimedwait(&waited, nullptr, starting ? &kStartupTime : nullptr);
-        if (signal_number < 0) {
-            if (errno == EAGAIN && std::exchange(starting, false)) release_code_pages();
-            continue;
-        }
+    for (;;) {
+        const int signal_number = ::sigwaitinfo(&waited, nullptr);
+        if (signal_number < 0) continue;
         if (signal_number == SIGUSR1) {  // by which Nomad is asked for its metrics
             log::info("agent", "metrics are at /v1/metrics");
             continue;

@@ -2,7 +2,6 @@
 drover_room(NAME base LIBS drover_fmt
   SRCS
     clock.cpp
-    code_pages.cpp
     contain.cpp
     directory.cpp
     disk_usage.cpp
@@ -37,7 +36,6 @@ drover_test(NAME base DEPS base
   SRCS
     backoff_test.cpp
     clock_test.cpp
-    code_pages_test.cpp
     contain_test.cpp
     directory_test.cpp
     disk_usage_test.cpp

@@ -15,7 +15,6 @@
 #include <cstdlib>
 
 #include "base/clock.h"
-#include "base/code_pages.h"
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -70,9 +69,7 @@ void log_grpc(gpr_log_func_args* args) {
     if (log::enabled(level)) log::write(level, "grpc", args->message, {{"file", args->file}, {"line", args->line}});
 }
 
-// Makes an idle plugin 3 to 6 MB smaller.
-void release_pages() {
-    release_code_pages();
+void release_free_heap() {
     ::malloc_trim(0);
 }
 
@@ -91,7 +88,8 @@ int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
         return 1;
     }
     // All of it outlives main(): calls may still be running when the process ends; tasks are not theirs to wait for.
-    auto* pool = new ThreadPool({.threads_max = kThreadsMax, .idle_ns = kIdleNs, .on_idle = release_pages});
+    auto* pool =
+        new ThreadPool({.threads_max = kThreadsMax, .idle_ns = kIdleNs, .on_idle = release_free_heap});
     grpc::Service* service = plugin.make_service(*pool);
     auto* base = new BaseService(plugin.identity, *pool);
     auto* controller = new ControllerService(ask_for_end);
@@ -125,7 +123,7 @@ int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
         return 1;
     }
     ::setlinebuf(stdout);  // nothing flushes the buffer when the plugin exits
-    release_pages();
+    release_free_heap();
     log::debug(name, "plugin is serving", {{"socket", socket->socket_path()}, {"version", version}});
 
     uint64_t count = 0;
