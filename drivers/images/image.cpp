@@ -14,6 +14,10 @@ std::string writable_layer(const std::string& dir) {
 
 Result<std::string> mount_root(const Image& image, const std::string& dir, Owner root_user) {
     DROVER_CHECK(unmount_root(dir));
+    return mount_overlay(image, dir, root_user);
+}
+
+Result<std::string> mount_overlay(const Image& image, const std::string& dir, Owner root_user) {
     const std::string root = dir + "/rootfs", work = dir + "/overlay/work";
     DROVER_CHECK(make_dirs(work));
     DROVER_CHECK(make_dirs(root));

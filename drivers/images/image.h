@@ -30,6 +30,8 @@ struct Image {
 // `dir`/overlay, and replaces whatever an earlier call left in either. `dir` must be closed to other users,
 // because images contain setuid programs.
 Result<std::string> mount_root(const Image& image, const std::string& dir, Owner root_user = {});
+// Like mount_root(), but keeps what writable_layer(`dir`) already contains.
+Result<std::string> mount_overlay(const Image& image, const std::string& dir, Owner root_user = {});
 // Returns the directory that receives the changes to that root.
 std::string writable_layer(const std::string& dir);
 // Unmounts the root and deletes the writable layer. Succeeds if there is neither.

@@ -56,8 +56,39 @@ void filter_attributes(archive_entry* entry) {
         archive_entry_xattr_add_entry(entry, key.c_str(), bytes.data(), bytes.size());
 }
 
+std::string parent_entry(const std::string& path) {
+    return path.substr(0, path.rfind('/'));
+}
+
 class LayerWriter {
  public:
+    // The journal has the hashes of the written paths, and then the whiteouts' entry names. Each ends in a
+    // NUL.
+    Status run_alone(int tar_fd, int journal_fd) {
+        alone_ = true;
+        written_.insert(hash_("."));
+        DROVER_CHECK(run(tar_fd));
+        if (whiteouts_.empty()) return {};
+        std::string hashes;
+        for (const size_t hash : written_) hashes.append(std::to_string(hash)).push_back('\0');
+        return write_all(journal_fd, hashes + whiteouts_);
+    }
+
+    Status replay(std::string_view journal) {
+        replaying_ = true;
+        for (size_t end = 0; (end = journal.find('\0')) != std::string_view::npos;
+             journal.remove_prefix(end + 1)) {
+            if (const auto hash = parse_uint(journal.substr(0, end))) {
+                written_.insert(*hash);
+                continue;
+            }
+            DROVER_TRY(const LayerPath target, parse_layer_path(journal.substr(0, end)));
+            DROVER_CHECK(white_out(target));
+        }
+        restore_directory_times();
+        return {};
+    }
+
     Status run(int tar_fd) {
         archive_read_support_format_tar(in_.get());
         archive_read_support_format_empty(in_.get());
@@ -81,33 +112,61 @@ class LayerWriter {
                 return std::move(applied).context(fmt::format("entry \"{}\"", visible(name.substr(0, 200))));
         }
         DROVER_CHECK(check(archive_write_close(out_.get())));
-        for (const auto& [path, time] : directory_times_) {
-            const timespec times[2] = {time, time};
-            if (is_directory(path)) ::utimensat(AT_FDCWD, path.c_str(), times, AT_SYMLINK_NOFOLLOW);
-        }
+        restore_directory_times();
         return {};
     }
 
  private:
+    void restore_directory_times() const {
+        for (const auto& [path, time] : directory_times_) {
+            const timespec times[2] = {time, time};
+            if (is_directory(path)) ::utimensat(AT_FDCWD, path.c_str(), times, AT_SYMLINK_NOFOLLOW);
+        }
+    }
+
     Status apply(const std::string& name, archive_entry* entry) {
         DROVER_TRY(const LayerPath target, parse_layer_path(name));
-        switch (target.kind) {
-            case LayerPath::Kind::Write:
-                return write(target.path, entry);
-            case LayerPath::Kind::Whiteout:
-                return remove_inherited(target.path);
-            case LayerPath::Kind::Opaque:
-                return remove_inherited_children(target.path);
-            case LayerPath::Kind::Ignore:
-                break;
-        }
+        if (target.kind == LayerPath::Kind::Ignore) return {};
+        if (alone_ && !is_independent(target, entry))
+            return Error(Code::FailedPrecondition, "it depends on the lower layers");
+        if (target.kind == LayerPath::Kind::Write) return write(target.path, entry);
+        if (!alone_) return white_out(target);
+        whiteouts_.append(name).push_back('\0');
         return {};
+    }
+
+    bool is_own_directory(const std::string& path) const {
+        return written_.contains(hash_(path)) && is_directory(path);
+    }
+
+    // Returns true if the entry has the same effect on top of any layers.
+    bool is_independent(const LayerPath& target, archive_entry* entry) const {
+        using Kind = LayerPath::Kind;
+        if (!is_own_directory(target.kind == Kind::Opaque ? target.path : parent_entry(target.path)))
+            return false;
+        if (target.kind != Kind::Write) return whiteouts_.size() < kDeferredWhiteoutBytesMax;
+        const auto type = archive_entry_filetype(entry);
+        if (type == AE_IFCHR || type == AE_IFBLK) return false;  // it only deletes what is below it
+        const bool repeated = written_.contains(hash_(target.path));
+        if (const char* link = archive_entry_hardlink(entry)) {
+            const auto linked = parse_layer_path(link);
+            return !repeated && linked && written_.contains(hash_(linked->path));
+        }
+        return !repeated || (type == AE_IFDIR && is_directory(target.path));
+    }
+
+    Status white_out(const LayerPath& target) {
+        return target.kind == LayerPath::Kind::Opaque ? remove_inherited_children(target.path)
+                                                      : remove_inherited(target.path);
     }
 
     // A whiteout deletes only what came from lower layers, wherever it is in the archive.
     Status remove_inherited(const std::string& path) {
         if (written_.contains(hash_(path))) return remove_inherited_children(path);
-        return path_exists(path) ? remove_tree(path) : Status();
+        if (!path_exists(path)) return {};
+        if (struct stat parent{}; replaying_ && ::lstat(parent_entry(path).c_str(), &parent) == 0)
+            directory_times_.try_emplace(parent_entry(path), parent.st_mtim);
+        return remove_tree(path);
     }
 
     Status remove_inherited_children(const std::string& path) {
@@ -182,7 +241,8 @@ class LayerWriter {
     // libarchive restores the times of only those directories that it has created.
     std::map<std::string, timespec> directory_times_;
     uint64_t bytes_ = 0;
-    bool ended_ = false;
+    bool ended_ = false, alone_ = false, replaying_ = false;
+    std::string whiteouts_;  // those that run_alone() defers
 };
 
 }  // namespace
@@ -227,6 +287,20 @@ Result<LayerPath> parse_layer_path(std::string_view name) {
 
 Status apply_layer(int tar_fd) {
     return LayerWriter().run(tar_fd);
+}
+
+Status extract_alone(int tar_fd, int journal_fd) {
+    return LayerWriter().run_alone(tar_fd, journal_fd);
+}
+
+Status apply_whiteouts(int journal_fd) {
+    std::string journal;
+    for (char buffer[16 << 10];;) {
+        const ssize_t size = ::read(journal_fd, buffer, sizeof buffer);
+        if (size < 0) return Error::from_errno("read the journal");
+        if (size == 0) return LayerWriter().replay(journal);
+        journal.append(buffer, static_cast<size_t>(size));
+    }
 }
 
 }  // namespace drover::drivers::images

@@ -21,6 +21,13 @@ Result<LayerPath> parse_layer_path(std::string_view name);
 // an entry's parents are followed.
 Status apply_layer(int tar_fd);
 
+// These two steps have the same result, but the first does not need the lower layers. It extracts into an
+// empty root, and fails at an entry whose effect depends on those layers, such as one below a directory that
+// the archive has not listed. If there are whiteouts, it writes a journal. The second step applies that, once
+// the root is an overlay of the lower layers.
+Status extract_alone(int tar_fd, int journal_fd);
+Status apply_whiteouts(int journal_fd);
+
 Error archive_error(archive* source);
 
 }  // namespace drover::drivers::images

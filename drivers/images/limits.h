@@ -12,11 +12,13 @@ constexpr uint64_t kDocumentBytesMax = 4u << 20;      // a manifest or an image 
 constexpr uint64_t kDownloadBytesMax = 256ull << 30;  // per image
 constexpr uint64_t kLayerBytesMax = 256ull << 30;     // unpacked
 constexpr size_t kLayerEntriesMax = 4'000'000;
+constexpr size_t kDeferredWhiteoutBytesMax = 16u << 20;
 constexpr size_t kPathDepthMax = 256;
 constexpr size_t kDerivedKindBytesMax = 128;
 constexpr uint64_t kUnpackMemoryBytes = 1u << 30;
 
 constexpr size_t kParallelDownloadsMax = 3;  // per pull
+constexpr unsigned kParallelUnpackersMax = 16;  // likewise
 constexpr size_t kManifestRequestsMax = 8;   // an image's manifest and the indexes above it
 constexpr int kManifestAttemptsMax = 5;      // about three seconds
 constexpr int kBlobAttemptsMax = 15;         // in a row without progress: about a minute

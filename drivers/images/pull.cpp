@@ -17,6 +17,7 @@
 #include "drivers/images/resolve.h"
 #include "drivers/images/signature_policy.h"
 #include "drivers/images/unpack_command.h"
+#include "drivers/images/unpack_queue.h"
 
 namespace drover::drivers::images {
 namespace {
@@ -59,6 +60,7 @@ class Puller {
             if (!changed) return record_.digest;
             DROVER_CHECK(start_downloads());
         }
+        const UnpackQueue queue(plan_unpacking());
         for (size_t index = 0; index < record_.blobs.size(); ++index) {
             step_ = "unpacking " + layer_label(index);
             Status added = add_layer(index);
@@ -172,7 +174,7 @@ class Puller {
         if (::pread(copy.archive_fd, magic, 2, 0) == 2 && std::string_view(magic, 2) == "\x1f\x8b") {
             ::lseek(copy.archive_fd, 0, SEEK_SET);
             const std::string scratch = join_path(dir_, new_uuid());
-            DROVER_CHECK(unpack({"file", scratch}, copy.archive_fd));
+            DROVER_CHECK(unpack({"file", scratch}, copy.archive_fd, watch_));
             DROVER_TRY(plain, open_readable(scratch + "/file"));
             copy.archive_fd = plain.get();
         }
@@ -186,7 +188,7 @@ class Puller {
     Result<std::string> run_skopeo(const Copy& copy) {
         auto digest =
             copy_image(copy, [&](const std::vector<std::string>& argv, const CommandOptions& options) {
-                return supervise("skopeo", argv, options);
+                return supervise("skopeo", argv, options, watch_);
             });
         // skopeo's error quotes the image, so only the file system can confirm a full disk.
         if (!digest && digest.error().message().find("no space left on device") != std::string::npos)
@@ -266,21 +268,52 @@ class Puller {
         return {};
     }
 
-    // Unpacks a layer while it downloads, and stages it once both of its digests are verified.
+    // Each missing layer is first unpacked without those below it, while it downloads.
+    std::vector<UnpackQueue::Task> plan_unpacking() {
+        std::vector<UnpackQueue::Task> tasks;
+        for (size_t index = 0; index < record_.blobs.size(); ++index) {
+            if (present_.contains(index)) continue;
+            Unpacking& layer = unpacking_[index];
+            // If the layer exists, the digest proves that this image contains it.
+            layer.exists = path_exists(layer_path(index));
+            layer.scratch = join_path(dir_, new_uuid());
+            tasks.emplace_back([this, index, &layer](const UnpackQueue::Check& check) -> Result<std::string> {
+                DROVER_TRY(const auto input, open_readable(blobs_ + record_.blobs[index]));
+                return unpack({layer.exists ? "digest" : "alone", layer.scratch}, input.get(), check);
+            });
+            layer.digest = tasks.back().get_future();
+        }
+        return tasks;
+    }
+
+    Result<std::string> unpack_on_lower_layers(size_t index, const char* mode,
+                                               const std::string& input_path) {
+        DROVER_TRY(const auto input, open_readable(input_path));
+        std::vector<std::string> arguments{mode, unpacking_.at(index).scratch};
+        for (size_t lower = 0; lower < index; ++lower)
+            arguments.push_back(path_exists(layer_path(lower)) ? layer_path(lower) : staged_path(lower));
+        return unpack(arguments, input.get(), watch_);
+    }
+
+    // Completes a layer after those below it, and stages it once both of its digests are verified.
     Status add_layer(size_t index) {
         if (present_.contains(index)) return {};
-        const std::string &blob = record_.blobs[index], scratch = join_path(dir_, new_uuid());
-        DROVER_TRY(const auto input, open_readable(blobs_ + blob));
-        // If the layer exists, the digest proves that this image contains it.
-        const bool exists = path_exists(layer_path(index));
-        std::vector<std::string> arguments{exists ? "digest" : "layer", scratch};
-        for (size_t lower = 0; !exists && lower < index; ++lower)
-            arguments.push_back(path_exists(layer_path(lower)) ? layer_path(lower) : staged_path(lower));
-        const auto digest = unpack(arguments, input.get());
+        auto& [exists, scratch, result] = unpacking_.at(index);
+        const std::string &blob = record_.blobs[index], journal = scratch + "/file";
+        do DROVER_CHECK(watch());
+        while (result.wait_for(std::chrono::nanoseconds(kPullTickNs)) != std::future_status::ready);
+        auto digest = result.get();
+        if (!exists && !digest && digest.error().code() == Code::DataLoss) {
+            DROVER_CHECK(remove_tree(scratch));
+            digest = unpack_on_lower_layers(index, "layer", blobs_ + blob);
+        }
         // Damage in transit is the better explanation for a layer that cannot be unpacked.
         if (digest || digest.error().code() == Code::DataLoss) DROVER_CHECK(await_download(blob));
         if (!digest) return digest.error();
         DROVER_CHECK(verify(index, *digest));
+        if (struct stat info{}; ::stat(journal.c_str(), &info) == 0 && info.st_size > 0)
+            if (auto applied = unpack_on_lower_layers(index, "whiteouts", journal); !applied)
+                return std::move(applied).error();
         if (!exists && ::rename(writable_layer(scratch).c_str(), staged_path(index).c_str()) != 0)
             return Error::from_errno("rename to " + staged_path(index));
         // A blob that is deleted early enough is never written to the disk.
@@ -312,13 +345,14 @@ class Puller {
         return verify_digest(diff_id, record_.parsed.diff_ids[index]);
     }
 
-    // See unpack_command.h for the arguments.
-    Result<std::string> unpack(std::vector<std::string> arguments, int input) {
+    // See unpack_command.h for the arguments. Any thread may call this.
+    Result<std::string> unpack(std::vector<std::string> arguments, int input,
+                               const UnpackQueue::Check& check) const {
         DROVER_CHECK(make_dirs(arguments[1]));
         arguments.insert(arguments.begin(), {"/proc/self/exe", "unpack"});
         const std::vector<std::string> environment;
         DROVER_TRY(const auto result, supervise("the unpacker", arguments,
-                                                {.environment = &environment, .inherited_fd = input}));
+                                                {.environment = &environment, .inherited_fd = input}, check));
         if (result.exit_code == 0) return result.output;
         if (result.exit_code == kDiskFullExitCode) return Error::from_errno(catalog_.dir(), ENOSPC);
         return Error(Code::DataLoss,
@@ -339,14 +373,14 @@ class Puller {
 
     // ---- supervision
 
-    // Runs a command until it exits or watch() fails.
-    Result<CommandOutput> supervise(std::string_view name, const std::vector<std::string>& argv,
-                                    CommandOptions options) {
+    // Runs a command until it exits or `check` fails.
+    static Result<CommandOutput> supervise(std::string_view name, const std::vector<std::string>& argv,
+                                           CommandOptions options, const UnpackQueue::Check& check) {
         Status status;
         options.timeout_ns = 24 * kHour;  // `tick` enforces the task's timeout
         options.death_signal = SIGKILL;
         options.given_up = [&] {
-            if (status) status = watch();
+            if (status) status = check();
             return !status;
         };
         auto result = run_command(argv, options);
@@ -406,6 +440,13 @@ class Puller {
     std::set<std::string> layer_downloads_;  // digests
     std::set<size_t> present_;               // the layers that are cached or staged
     std::string step_;
+    struct Unpacking {
+        bool exists = false;
+        std::string scratch;
+        std::future<Result<std::string>> digest;
+    };
+    std::map<size_t, Unpacking> unpacking_;  // the other layers
+    const UnpackQueue::Check watch_ = [this] { return watch(); };
 };
 
 }  // namespace

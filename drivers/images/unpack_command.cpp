@@ -44,8 +44,18 @@ Status keep_capabilities(uint32_t kept) {
     return {};
 }
 
-// Makes an overlay of the `lower` layers this process's root. The mount disappears with the process.
-Status enter_sandbox(const std::string& dir, const Image& lower) {
+// Uses no overlay, because that can mark new directories as opaque, which would hide the lower layers' files.
+Result<std::string> mount_alone(const std::string& dir) {
+    std::string root = writable_layer(dir);
+    DROVER_CHECK(make_dirs(root, 0755));
+    if (::mount(root.c_str(), root.c_str(), nullptr, MS_BIND, nullptr) != 0)
+        return Error::from_errno("mount " + root);
+    return root;
+}
+
+// Makes the new layer this process's root, on top of `lower` unless that is null. The mount disappears with
+// the process.
+Status enter_sandbox(const std::string& dir, const Image* lower) {
     const rlimit no_core{0, 0};
     ::setrlimit(RLIMIT_CORE, &no_core);
 #ifndef DROVER_SANITIZED  // sanitizers map terabytes
@@ -57,7 +67,7 @@ Status enter_sandbox(const std::string& dir, const Image& lower) {
     if (::unshare(CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWNET | CLONE_NEWIPC) != 0 ||
         ::mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr) != 0)
         return Error::from_errno("create namespaces");
-    DROVER_TRY(const std::string root, mount_root(lower, dir));
+    DROVER_TRY(const std::string root, lower ? mount_overlay(*lower, dir) : mount_alone(dir));
     // MS_NOEXEC also prevents loading a shared library from the image.
     constexpr unsigned long kFlags = MS_REMOUNT | MS_BIND | MS_NOEXEC | MS_NODEV | MS_NOSUID;
     if (::mount(nullptr, root.c_str(), nullptr, kFlags, nullptr) != 0 || ::chroot(root.c_str()) != 0 ||
@@ -80,11 +90,11 @@ Status decompress(crypto::Hasher& hasher, UniqueFd output) {
     });
 }
 
-Status extract(int tar_fd) {
+Status extract(int tar_fd, const UniqueFd& journal) {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     ::close(STDOUT_FILENO);
     ::close(kInputFd);
-    DROVER_CHECK(apply_layer(tar_fd));
+    DROVER_CHECK(journal ? extract_alone(tar_fd, journal.get()) : apply_layer(tar_fd));
     // The digest also covers the padding after the archive's end.
     for (char padding[16 << 10]; ::read(tar_fd, padding, sizeof padding) > 0;) {
     }
@@ -93,14 +103,14 @@ Status extract(int tar_fd) {
 
 // Extracts in a child process, alone in its PID namespace, so that an exploit of the tar parser cannot forge
 // the digest under which other jobs will find the layer.
-Status decompress_and_extract(crypto::Hasher& hasher) {
+Status decompress_and_extract(crypto::Hasher& hasher, const UniqueFd& journal) {
     int ends[2];
     if (::pipe(ends) != 0) return Error::from_errno("pipe");
     ::fcntl(ends[1], F_SETPIPE_SZ, 1 << 20);
     const pid_t child = ::fork();
     if (child < 0) return Error::from_errno("fork");
     ::close(ends[child == 0 ? 1 : 0]);
-    if (child == 0) exit_with(extract(ends[0]));
+    if (child == 0) exit_with(extract(ends[0], journal));
 
     std::signal(SIGPIPE, SIG_IGN);
     Status sent = decompress(hasher, UniqueFd(ends[1]));
@@ -115,12 +125,14 @@ Status decompress_and_extract(crypto::Hasher& hasher) {
 Status unpack_input(std::string_view mode, const std::string& dir, const Image& lower) {
     auto hasher = crypto::Hasher::sha256();  // reads OpenSSL's configuration, so it precedes the sandbox
     UniqueFd file;
-    if (mode == "file") {
+    if (mode == "file" || mode == "alone") {
         file.reset(::open((dir + "/file").c_str(), O_WRONLY | O_CREAT | O_EXCL, 0600));
         if (!file) return Error::from_errno("create a file in " + dir);
     }
-    DROVER_CHECK(enter_sandbox(dir, lower));
-    DROVER_CHECK(mode == "layer" ? decompress_and_extract(hasher) : decompress(hasher, std::move(file)));
+    DROVER_CHECK(enter_sandbox(dir, mode == "alone" ? nullptr : &lower));
+    if (mode == "whiteouts") return apply_whiteouts(kInputFd);
+    DROVER_CHECK(mode == "layer" || mode == "alone" ? decompress_and_extract(hasher, file)
+                                                    : decompress(hasher, std::move(file)));
     return write_all(STDOUT_FILENO, hex(hasher.finish()));
 }
 
@@ -129,9 +141,10 @@ Status unpack_input(std::string_view mode, const std::string& dir, const Image& 
 std::optional<int> run_unpack_command(int argc, char** argv) {
     const std::vector<std::string> words(argv, argv + argc);
     if (argc < 2 || words[1] != "unpack") return std::nullopt;
-    if (argc >= 4 && (words[2] == "digest" || words[2] == "file" || words[2] == "layer"))
+    const std::vector<std::string> modes{"digest", "file", "layer", "alone", "whiteouts"};
+    if (argc >= 4 && std::ranges::count(modes, words[2]) > 0)
         exit_with(unpack_input(words[2], words[3], {.layers = {words.begin() + 4, words.end()}}));
-    fmt::print(stderr, "usage: {} unpack digest|file|layer DIR [LOWER...]\n", words[0]);
+    fmt::print(stderr, "usage: {} unpack {} DIR [LOWER...]\n", words[0], join(modes, "|"));
     return 2;
 }
 

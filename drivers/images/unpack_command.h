@@ -5,8 +5,10 @@
 //   PLUGIN unpack digest DIR           does nothing else
 //   PLUGIN unpack file DIR             saves the result as DIR/file
 //   PLUGIN unpack layer DIR LOWER...   applies it on top of these layers, which fills writable_layer(DIR)
+//   PLUGIN unpack alone DIR            fills it without them, and saves a journal as DIR/file; see layer.h
 //
 // DIR is an empty directory. While the input has an exclusive flock, the process waits for it to grow.
+// After `alone`, `PLUGIN unpack whiteouts DIR LOWER...` applies the journal on descriptor 3.
 #pragma once
 #include <optional>
 

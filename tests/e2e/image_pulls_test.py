@@ -242,12 +242,12 @@ class OciOnly(PullCase):
             self.assertEqual(run.output(), "outage")
             self.assertIn("did not answer within 15s", run.events())
 
-    def test_layers_download_at_the_same_time(self) -> None:
-        image = sample("lower").extend(file("name", "parallel"))
+    def test_layers_download_and_unpack_at_the_same_time(self) -> None:
+        image = sample("lower").extend(file("name", "parallel"), file("ahead"))
         registry.push("app:parallel", image)
         with proxy.stalling(digest(compress(image.layers[1]))):
             run = self.start("app:parallel")
-            wait_for("the upper layer", lambda: proxy.requests(top_blob(image)))
+            wait_for("the upper layer", lambda: list(node.store.glob("pulls/*/*/overlay/upper/ahead")))
         self.assertEqual(run.output(), "parallel")
 
     def test_a_registry_or_repository_has_moved_to_a_host_with_its_own_tokens(self) -> None:

@@ -349,6 +349,7 @@ class BadInput(unittest.TestCase):
                 blob, resume = top_blob(image), stall(image)
                 run = own.run(publish(f"app:{blob[7:]}", image), "cat /last", restarts=int(victim == "unpacker"))
                 wait_for("a partial layer", lambda: list(own.store.glob(f"pulls/*/*/overlay/upper/{victim}")))
+                wait_for("the lower layer", lambda: list(own.store.glob(f"pulls/*/staged-*/*-{top_blob(lower)[7:]}")))
                 del proxy.faults[blob]
                 if victim.endswith("damage"):
                     with open(next(own.store.glob(f"pulls/*/blobs/sha256/{blob[7:]}")), "r+b") as partial:
@@ -358,7 +359,7 @@ class BadInput(unittest.TestCase):
                     own.start()
                     resume.set()
                 else:
-                    pattern = " unpack layer " if victim == "unpacker" else "drover-driver-oci"
+                    pattern = " unpack alone " if victim == "unpacker" else "drover-driver-oci"
                     os.kill(min(own.find_processes(pattern)), signal.SIGKILL)
                 self.assertEqual(run.output(), "complete")
                 resume.set()
