@@ -47,9 +47,9 @@ TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& 
         std::min(task.has_kill_timeout() ? task.kill_timeout() : kKillTimeoutDefault, kill_timeout_ns_max);
     spec.shutdown_delay_ns = task.shutdown_delay();
     spec.kill_signal = task.kill_signal();
-    // Without restarts, a reboot would fail such a run. The servers requeue it instead, with its whole gang.
-    const bool servers_requeue =
-        group.requeue() && spec.restart.attempts == 0 && alloc.job().type() == model::kJobTypeBatch;
+    // Without restarts, a reboot would fail a submitted run. The servers requeue it instead, with its gang.
+    const bool servers_requeue = group.requeue() && spec.restart.attempts == 0 &&
+                                 std::ranges::any_of(group.tasks(), &model::Task::has_init);
     spec.requeue = (model::allows_requeue(group) && !servers_requeue) ||
                    task.lifecycle().hook() == model::kLifecyclePoststop;
     spec.stops_when_cut_off =

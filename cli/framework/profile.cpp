@@ -87,10 +87,12 @@ Status apply_profile(api::ClientOptions& options) {
     if (!loaded || !*loaded) return {};
     const Profile& profile = **loaded;
     if (!options.address.empty() && !is_same_origin(options.address, profile.address)) return {};
-    // In a run, NOMAD_TOKEN is the task's identity, which the user has not chosen.
-    const bool has_task_token =
-        options.address.empty() && !profile.token.empty() && !environment_variable("DROVER_INIT").empty() &&
-        !environment_variable("NOMAD_UNIX_ADDR").empty() && environment_variable("DROVER_TOKEN").empty();
+    // In a run, NOMAD_TOKEN is the task's identity, which the user has not chosen. Scripts under `submit
+    // -nodes` rely on it, however.
+    const auto is_set = [](const char* name) { return !environment_variable(name).empty(); };
+    const bool has_task_token = options.address.empty() && !profile.token.empty() && is_set("DROVER_INIT") &&
+                                is_set("NOMAD_UNIX_ADDR") && !is_set("DROVER_TOKEN") &&
+                                (is_set("SLURM_JOB_ID") || !is_set("DROVER_GANG_SIZE"));
     options.address = profile.address;
     if (options.token.empty() || has_task_token) options.token = profile.token;
     if (options.tls.ca_file.empty() && options.tls.ca_dir.empty()) {

@@ -196,8 +196,8 @@ int control_run(Invocation& in) {
     request.set_group(in.text("group"));
     request.mutable_indexes()->Assign(ref.indexes.begin(), ref.indexes.end());
     request.set_all(action == "retry" && in.on("all"));
-    // A script that gives the full ID knows which run it means.
-    const bool is_exact = in.args[0].starts_with(ref.job_id) && !in.io.in_is_terminal;
+    // Whoever gives the full ID knows which run it is, and scripts rely on that.
+    const bool is_exact = in.args[0].starts_with(ref.job_id);
     request.set_only_own((action == "cancel" || action == "requeue") && !in.on("force") && !is_exact);
     cluster::RunControlResponse response;
     if (const auto sent =
@@ -238,7 +238,7 @@ int requeue_run(Invocation& in) {
     return requeued ? kExitOk : fail(in, "Cannot requeue: {}", plain_error(requeued.error()));
 }
 
-constexpr Flag kOthersRun = {"force", kBool, "Allow a run that someone else submitted."};
+constexpr Flag kOthersRun = {"force", kBool, "Allow a prefix or a number to select someone else's run."};
 constexpr Flag kIndexGroup = {"group", kText, "The group of the indexes, if the job has several."};
 
 Command control_command(std::string_view name, std::string_view synopsis, std::string_view description,

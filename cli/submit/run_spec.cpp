@@ -315,7 +315,7 @@ std::vector<Flag> run_spec_flags() {
         {"nodes", kInt, "Run the command on this many nodes at once."},
         {"output", kText,
          "Also append the output to this file in a shared volume. %j and %A stand for the run's ID, "
-         "%x for its name, and %a for the index."},
+         "%x for its name, and %a for the index or array value."},
         {"priority", kInt, "The priority in the queue. Default: the server's, usually 50."},
         {"requeue", kBool,
          "Run the command again if it is preempted or its node fails, and let it requeue itself."},

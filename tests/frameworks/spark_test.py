@@ -224,7 +224,10 @@ class Spark4(FrameworkTest):
         self.server.machine.ok(f"mount --bind {self.shared} /var/lib/shared")
         set_runs('volume "shared" { path = "/var/lib/shared" }')
         self.addCleanup(set_runs, "")
-        self.assert_fails(self.submit({}), "does not mount the shared volume at /var/lib/shared")
+        app = self.submit({"executor.instances": 1})
+        app.begin("save /var/lib/shared/lost")
+        self.assertNotEqual(app.finish(), 0)
+        self.assertIn("does not mount the shared volume at /var/lib/shared", app.log())
 
         self.register_executor(namespace=self.server.cli("namespace", "inspect", NAMESPACE).stdout)
         # The driver and the executors are different users here.

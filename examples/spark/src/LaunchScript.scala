@@ -14,7 +14,7 @@ final class LaunchScript(sc: SparkContext, appId: String) {
   private val conf = sc.conf
   private val gpus = conf.getInt("spark.executor.resource.gpu.amount", 0)
 
-  /** Fails if the job cannot run executors of the configured size, or lacks a shared volume. */
+  /** Fails if the job cannot run executors of the configured size. Warns if it lacks a shared volume. */
   def check(job: JsonNode): Unit = {
     def fail(problem: String): Nothing = throw new SparkException(s"drover: job ${job.path("ID")} $problem")
     val task = job.at("/TaskGroups/0/Tasks")
@@ -32,7 +32,8 @@ final class LaunchScript(sc: SparkContext, appId: String) {
     val mounted = executor.path("VolumeMounts").findValuesAsText("Destination")
     Api.namespace(namespace).at("/Runs/Volumes").findValuesAsText("Path").forEach { path =>
       if (!mounted.contains(path)) {
-        fail(s"does not mount the shared volume at $path; register it with " +
+        System.err.println(s"drover: warning: job ${job.path("ID")} does not mount the shared volume at $path, " +
+          "so executors cannot read or save files there; register it with " +
           s"""-var namespace="$$(drover namespace inspect $namespace)"""")
       }
     }

@@ -44,7 +44,7 @@ Cluster::~Cluster() {
 
 void Cluster::add_client(const Step& settings) {
     auto node = simulated_node(world, fmt::format("n{}", clients.size()), 4, 1000, 2048);
-    add_simulated_driver(node, "mock");
+    add_simulated_driver(node, "raw_exec");
     add_simulated_gpus(node, 2);
     auto& memory = (*node.mutable_node_resources()->mutable_devices(0)->mutable_attributes())["memory"];
     memory.set_int_(16384);

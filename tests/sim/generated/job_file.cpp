@@ -96,7 +96,8 @@ class JobFile {
 
     // A task that runs for 0 seconds never exits by itself.
     void task(const std::string& name, const std::string& seconds, const std::string& lifecycle = "") {
-        add("task '" + name + "' {; driver = 'mock'; kill_timeout = '15s';" + lifecycle);
+        add("task '" + name + "' {; driver = 'raw_exec'; kill_timeout = '15s';" + lifecycle);
+        add("config { command = 'simulated' }");
         add("env {; RUNS = '" + seconds + "'");
         add("stops-in", "STOPS_IN = '%'");
         add("exits-cleanly", "EXITS_CLEANLY = '1'");
@@ -111,6 +112,7 @@ class JobFile {
         add("gpus", "}");
         add("}");
         add("leader", "leader = true");
+        add("requeue", "init {}");
         add("task-delay", "shutdown_delay = '%s'");
         add("}");
     }
