@@ -75,10 +75,20 @@ bool survives_disconnect(const AllocRecord& record, const model::Node* node, int
     return !end || (node->status() != model::kNodeStatusDown && *end > now);
 }
 
+bool stop_awaits_node(const AllocRecord& record, const model::Node* node, int64_t now) {
+    const auto& block = own_group(record).disconnect();
+    if (!block.wait_until_lost() || record.brief.client_terminal || !node ||
+        node->status() == model::kNodeStatusDown || record.alloc->desired_transition().force_stop())
+        return false;
+    return !is_cut_off(node) || node->status_updated_at() * kSecond + block.lost_after() > now;
+}
+
 bool awaits_reconnect(const State& state, const model::Node& node, int64_t now) {
     return std::ranges::any_of(state.node_allocs(node.id()), [&](const AllocPtr& record) {
+        if (record->brief.client_terminal) return false;
+        if (record->brief.server_terminal) return stop_awaits_node(*record, &node, now);
         const int64_t wait = own_group(*record).disconnect().lost_after();
-        return !model::terminal(*record->alloc) && disconnected_since(*record->alloc, now) + wait > now;
+        return disconnected_since(*record->alloc, now) + wait > now;
     });
 }
 
@@ -94,7 +104,8 @@ bool delays_successor(const State& state, const AllocRecord& record, int64_t now
     if (record.brief.client_terminal) return stopped_by_client_at(record, now) > now;
     const auto node = state.node(record.brief.node_id);
     if (!node || !record.brief.server_terminal) return false;
-    if (!is_cut_off(node.get()) || must_confirm_stop(record)) return true;
+    if (!is_cut_off(node.get()) || must_confirm_stop(record) || stop_awaits_node(record, node.get(), now))
+        return true;
     const int64_t duration = self_stop_duration(own_group(record));
     return duration > 0 && (node->status_updated_at() + 1) * kSecond + duration > now;
 }

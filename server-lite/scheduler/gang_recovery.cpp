@@ -220,7 +220,10 @@ class GangRecovery {
     }
 
     StopWish stop_of(const AllocPtr& record, model::StopReason reason) const {
-        return {record, reason, std::string(is_unreachable(*record) ? model::kAllocClientLost : "")};
+        const bool lost =
+            is_unreachable(*record) &&
+            !stop_awaits_node(*record, work_.state.node(record->brief.node_id).get(), work_.now);
+        return {record, reason, std::string(lost ? model::kAllocClientLost : "")};
     }
 
     // The stop reasons of the members record why the gang ended, for later evaluations.

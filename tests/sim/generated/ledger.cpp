@@ -140,6 +140,10 @@ Process& Ledger::start(Attempt& attempt, const std::string& task, const std::str
 void Ledger::check_overlap(const Attempt& attempt, const Attempt& other, const std::string& task) {
     const auto& [older, newer] =
         other.placed_at < attempt.placed_at ? std::tie(other, attempt) : std::tie(attempt, other);
+    if (const auto& block = older.group().disconnect();
+        block.wait_until_lost() && &older == &other && other.runs() && !older.abandoned && task != "poststop")
+        check("a requeue waits for lost_after",
+              world_.unix_now() >= older.placed_at + block.lost_after() - kSecond, describe(newer));
     if (newer.canary || older.canary || older.released || newer.released) return;
     if (newer.unreachable && !is_guarded(newer)) return;
     if (const auto& block = older.group().disconnect();

@@ -38,6 +38,7 @@ struct Attempt {
     bool node_failed = false;  // its node had any fault
     bool agent_down = false;   // its tasks ran without an agent
     bool released = false;     // an operator or a restore gave it up
+    bool abandoned = false;    // likewise, but not merely by a stop or a drain
     bool stop_allowed = false, repeat_allowed = false;
     bool has_disk = false, inherited_disk = false;
     int64_t reported_at = 0;  // when the servers stored its end

@@ -276,6 +276,7 @@ bool User::change_alloc(const Step& step) {
     if (step.verb == "stop-alloc") {
         attempt.stopped_by_hand = true;
         attempt.released |= attempt.unreachable || (step.has("force") && attempt.node_failed);
+        attempt.abandoned |= step.has("force");
         cluster::AllocStopRequest request;
         request.set_alloc_id(attempt.id);
         request.set_force(step.has("force"));
@@ -333,7 +334,7 @@ bool User::change_node(const Step& step) {
     for (auto& [id, attempt] : ledger_.attempts) {
         if (attempt.node != node.name() || attempt.reported_at != 0) continue;
         attempt.stop_allowed = true;
-        if (step.verb == "purge-node") attempt.released = attempt.unreachable = true;
+        if (step.verb == "purge-node") attempt.abandoned = attempt.released = attempt.unreachable = true;
     }
     if (step.verb == "purge-node") {
         cluster::NodeDeregisterRequest request;
@@ -387,7 +388,7 @@ bool User::restore() {
         intent.discard.grant(at);
         for (auto& [alloc_id, attempt] : ledger_.attempts)
             if (attempt.job_id == id && attempt.reported_at == 0 && !snapshot_->alloc(alloc_id))
-                attempt.released = attempt.repeat_allowed = true;
+                attempt.abandoned = attempt.released = attempt.repeat_allowed = true;
     }
     if (!cluster_.servers->restore(*snapshot_)) return false;
     check_restored_services(ledger_, *before, *snapshot_, *cluster_.state());
