@@ -279,11 +279,16 @@ std::vector<raft::Standing> Servers::standings() const {
 }
 
 StatePtr Servers::state() const {
+    const auto* store = leader_store();
+    return store ? store->snapshot() : nullptr;
+}
+
+const StateStore* Servers::leader_store() const {
     const Core* newest = nullptr;
     for (const auto& one : servers_)
         if (one->leads() && (!newest || one->core->log->standing().term > newest->log->standing().term))
             newest = one->core.get();
-    return newest ? newest->store.snapshot() : nullptr;
+    return newest ? &newest->store : nullptr;
 }
 
 int64_t Servers::latency() {

@@ -11,6 +11,7 @@
 #include "server-lite/runtime/simulated_runtime.h"
 #include "server-lite/server.h"
 #include "server-lite/state/state.h"
+#include "server-lite/state/state_store.h"
 
 namespace drover::server::sim {
 
@@ -52,6 +53,7 @@ class Servers final : public ports::ClusterPort {
     bool leads(size_t which) const;
     std::vector<raft::Standing> standings() const;  // running servers only
     StatePtr state() const;                         // the newest leader's state; null if there is no leader
+    const StateStore* leader_store() const;         // likewise
 
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel) override;

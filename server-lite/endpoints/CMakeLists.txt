@@ -10,6 +10,7 @@ drover_server_module(
     common.cpp
     health/health_endpoint.cpp
     health/isolation_problems.cpp
+    health/job_problem_index.cpp
     health/leader_probe.cpp
     health/plugin_problems.cpp
     health/plugin_versions.cpp

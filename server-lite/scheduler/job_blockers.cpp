@@ -18,15 +18,16 @@ namespace drover::server {
 namespace {
 
 std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
-                                         const model::JobHealth& health, int64_t now) {
+                                         const model::JobHealth& health, TrackedTime& time) {
     // A job with a retention stays for days after its end, and its failure is the submitter's concern.
     constexpr int64_t kRetainedFailureShownNs = kHour;
     const auto record = job->has_retention() && job->status() == model::kJobStatusDead
                             ? latest_run_record(state, job->namespace_(), job->id())
                             : nullptr;
     auto diagnosis = diagnose_job(state, *job, health);
+    if (diagnosis.cause == Diagnosis::Cause::Placement) time.expire();  // it depends on all nodes
     const auto as = [&](const char* kind, JobBlocker::Severity severity) {
-        const bool dated = record && now - record->finish_time() > kRetainedFailureShownNs;
+        const bool dated = record && time.has_reached(record->finish_time() + kRetainedFailureShownNs);
         return JobBlocker{kind, dated ? JobBlocker::Routine : severity, diagnosis, false};
     };
     const bool by_check = diagnosis.cause == Diagnosis::Cause::Check;
@@ -143,13 +144,13 @@ QueueReason queue_reason(const model::Evaluation& eval, const model::Forecast& f
 }
 
 std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, const model::JobHealth& health,
-                                     int64_t now, size_t& forecasts_left) {
+                                     TrackedTime& time, size_t& forecasts_left) {
     std::vector<JobBlocker> blockers;
-    if (auto blocker = health_blocker(state, job, health, now)) blockers.push_back(std::move(*blocker));
+    if (auto blocker = health_blocker(state, job, health, time)) blockers.push_back(std::move(*blocker));
     if (!blockers.empty() && blockers[0].cause.cause == Diagnosis::Cause::Placement &&
         job->type() == model::kJobTypeBatch && forecasts_left > 0) {
         --forecasts_left;
-        blockers[0].cause.description += lasting_obstacle(state, *job, now);
+        blockers[0].cause.description += lasting_obstacle(state, *job, time.now());
     }
     if (auto blocker = deployment_blocker(state, job, !blockers.empty()))
         blockers.push_back(std::move(*blocker));
@@ -159,9 +160,9 @@ std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, cons
              severity,
              {.description = wait.description(), .time = wait.time(), .alloc_id = wait.alloc_id()}});
     };
-    for (const auto& wait : job_waits(state, *job, now)) add(wait, JobBlocker::Warning);
+    for (const auto& wait : job_waits(state, *job, time)) add(wait, JobBlocker::Warning);
     // The run has a problem of its own.
-    if (const auto wait = longest_wait_of_runs(state, *job, now)) add(*wait, JobBlocker::Routine);
+    if (const auto wait = longest_wait_of_runs(state, *job, time)) add(*wait, JobBlocker::Routine);
     return blockers;
 }
 

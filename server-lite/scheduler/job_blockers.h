@@ -4,6 +4,7 @@
 #pragma once
 #include "proto/model/forecast.pb.h"
 #include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/tracked_time.h"
 
 namespace drover::server {
 
@@ -17,9 +18,10 @@ struct JobBlocker {
 
 // Explaining a blocked batch job takes a forecast, which is expensive. Returns how many one report may make.
 size_t forecasts_per_report(const State& state);
-// `health` must be from the same state.
+// `health` must be from the same state. A result that depends on rows that ChangedJobs does not attribute to
+// this job must expire `time`.
 std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, const model::JobHealth& health,
-                                     int64_t now, size_t& forecasts_left);
+                                     TrackedTime& time, size_t& forecasts_left);
 
 // Why a blocked batch job waits. The queue shows this too.
 struct QueueReason {

@@ -5,6 +5,7 @@ drover_server_module(
     alloc_record.cpp
     attempts.cpp
     canaries.cpp
+    changed_jobs.cpp
     csi_plugins.cpp
     dependencies.cpp
     drains.cpp

@@ -99,22 +99,21 @@ OptionalWait unconfirmed_stop(const State& state, const AllocRecord& record) {
         record.brief.modify_time, record.alloc->id());
 }
 
-OptionalWait longest_task_wait(const State& state, const model::Job& job, int64_t now) {
+OptionalWait longest_task_wait(const State& state, const model::Job& job, TrackedTime& time) {
     OptionalWait longest;
     OptionalWait cause;
     int64_t count = 0;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         const auto& brief = record->brief;
         keep_longest(cause, unconfirmed_stop(state, *record));
-        if (brief.terminal() || brief.client_status == model::kAllocClientUnknown || !record->job ||
-            now - brief.create_time < kWaitReportedAfterNs)
-            return;
+        if (brief.terminal() || brief.client_status == model::kAllocClientUnknown || !record->job) return;
         // Searching the bytes is much cheaper than parsing them.
         if (record->alloc.bytes().find(model::kTaskStatePending) == std::string::npos) return;
+        if (!time.has_reached(brief.create_time + kWaitReportedAfterNs)) return;
         const auto alloc = record->alloc.without(kAllocMetrics | kAllocResources);
         const auto* group = model::find_group(*record->job, alloc.task_group());
         auto wait = group ? alloc_wait(*group, alloc) : OptionalWait();
-        if (!wait || now - wait->time() < kWaitReportedAfterNs) return;
+        if (!wait || !time.has_reached(wait->time() + kWaitReportedAfterNs)) return;
         ++count;
         keep_longest(longest, std::move(wait));
     });
@@ -162,12 +161,13 @@ OptionalWait dependency_wait(const State& state, const model::Job& job) {
         job.submit_time(), "");
 }
 
-OptionalWait reschedule_wait(const State& state, const model::Job& job, int64_t now) {
+OptionalWait reschedule_wait(const State& state, const model::Job& job, TrackedTime& time) {
     OptionalWait longest;
     for (const auto& record : replicas_at_risk(state, Jobs::key(job))) {
         if (!is_failed_replica(*record)) continue;
         const auto eval = state.eval(record->alloc->followup_eval_id());
-        if (!eval || eval->status() != model::kEvalStatusPending || eval->wait_until() <= now) continue;
+        if (!eval || eval->status() != model::kEvalStatusPending || time.has_reached(eval->wait_until()))
+            continue;
         // The allocations that made a deployment fail stay failed.
         if (const auto deployment = state.deployment(record->brief.deployment_id);
             deployment && deployment->status() == model::kDeploymentFailed &&
@@ -216,23 +216,24 @@ bool has_templates(const model::TaskGroup& group) {
                                [](const model::Task& task) { return !task.templates().empty(); });
 }
 
-std::vector<model::JobWait> job_waits(const State& state, const model::Job& job, int64_t now) {
+std::vector<model::JobWait> job_waits(const State& state, const model::Job& job, TrackedTime& time) {
     std::vector<model::JobWait> waits;
     if (job.stop()) return waits;
-    waits = stop_waits(state, job, now);
+    waits = stop_waits(state, job, time);
     if (auto wait = failing_template(state, job)) waits.push_back(std::move(*wait));
     if (auto wait = dependency_wait(state, job)) waits.push_back(std::move(*wait));
-    if (auto wait = reschedule_wait(state, job, now)) waits.push_back(std::move(*wait));
+    if (auto wait = reschedule_wait(state, job, time)) waits.push_back(std::move(*wait));
     if (auto wait = skipped_launches(state, job)) waits.push_back(std::move(*wait));
-    if (auto wait = longest_task_wait(state, job, now)) waits.push_back(std::move(*wait));
+    if (auto wait = longest_task_wait(state, job, time)) waits.push_back(std::move(*wait));
     return waits;
 }
 
-std::optional<model::JobWait> longest_wait_of_runs(const State& state, const model::Job& job, int64_t now) {
+std::optional<model::JobWait> longest_wait_of_runs(const State& state, const model::Job& job,
+                                                   TrackedTime& time) {
     if (!model::is_periodic(job) && !model::is_parameterized(job)) return {};
     OptionalWait longest;
     for (const auto& run : state.unfinished_children(job.namespace_(), job.id()))
-        keep_longest(longest, longest_task_wait(state, *run, now));
+        keep_longest(longest, longest_task_wait(state, *run, time));
     return longest;
 }
 

@@ -4,13 +4,15 @@
 #pragma once
 #include "base/clock.h"
 #include "server-lite/state/state.h"
+#include "server-lite/state/tracked_time.h"
 
 namespace drover::server {
 
-// Returns at most one wait of each kind. `now` is in Unix ns.
-std::vector<model::JobWait> job_waits(const State& state, const model::Job& job, int64_t now);
+// Returns at most one wait of each kind.
+std::vector<model::JobWait> job_waits(const State& state, const model::Job& job, TrackedTime& time);
 // Returns the longest wait of a task in the runs of a periodic or parameterized job.
-std::optional<model::JobWait> longest_wait_of_runs(const State& state, const model::Job& job, int64_t now);
+std::optional<model::JobWait> longest_wait_of_runs(const State& state, const model::Job& job,
+                                                   TrackedTime& time);
 
 inline constexpr int64_t kWaitReportedAfterNs = kMinute;
 model::JobWait make_wait(const char* kind, std::string_view description, int64_t time,

@@ -79,6 +79,7 @@ StatePtr StateStore::snapshot() const {
 
 void StateStore::publish(StatePtr state, const Changes& changes) {
     history_.add(changes);
+    changed_jobs_.add(state, changes);
     StatePtr old;  // freed outside the lock
     std::map<std::string, size_t> kinds;
     uint64_t later = 0;  // who watches from this id on has seen the new state
@@ -109,6 +110,7 @@ void StateStore::publish(StatePtr state, const Changes& changes) {
 
 void StateStore::restore(StatePtr state) {
     history_.restart(state->index);
+    changed_jobs_.restart(state);
     decltype(waiters_) waiters;
     StatePtr old;  // freed outside the lock
     {

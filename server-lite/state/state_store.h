@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "server-lite/state/changed_jobs.h"
 #include "server-lite/state/history.h"
 #include "server-lite/state/state.h"
 
@@ -39,6 +40,7 @@ class StateStore {
     void publish(StatePtr state, const Changes& changes);
     void restore(StatePtr state);  // one that was read from a snapshot: whoever waits for anything looks anew
     const History& history() const { return history_; }
+    ChangedJobs::Batch take_changed_jobs() const { return changed_jobs_.take(); }
 
     // `fire` is called once, on the apply thread, after the first change of one of the keys; it must not
     // block. Watch first, then take the snapshot to look at: nothing is missed.
@@ -53,6 +55,7 @@ class StateStore {
         std::function<void()> fire;
     };
     History history_;
+    mutable ChangedJobs changed_jobs_;
     mutable std::mutex mutex_;
     StatePtr state_;
     uint64_t next_id_ = 1;

@@ -23,10 +23,13 @@ bool is_worth_reporting(const StopRefusal& refusal, int64_t since, int64_t now) 
 }
 
 std::optional<model::JobWait> held_deployment(const State& state, const model::Job& job,
-                                              const model::TaskGroup& group, int64_t now) {
+                                              const model::TaskGroup& group, TrackedTime& time) {
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
-    const auto refusal =
-        deployment ? update_outlook(state, *deployment, group.name(), now).refusal : std::nullopt;
+    if (!deployment || deployment->status() != model::kDeploymentRunning) return {};
+    const auto version = state.job_version(job.namespace_(), job.id(), deployment->job_version());
+    if (!version || outdated_allocs(state, *version).empty()) return {};
+    const int64_t now = time.now();
+    const auto refusal = update_outlook(state, *deployment, group.name(), now).refusal;
     if (!refusal || !is_worth_reporting(*refusal, deployment->modify_time(), now)) return {};
     const auto& part = deployment->task_groups().at(group.name());
     const int64_t length = part.progress_deadline();
@@ -63,7 +66,7 @@ bool has_dropped_events(const AllocRecord& record) {
 }
 
 std::optional<model::JobWait> held_template_change(const State& state, const model::Job& job,
-                                                   const model::TaskGroup& group, int64_t now) {
+                                                   const model::TaskGroup& group, TrackedTime& time) {
     if (!has_templates(group)) return {};
     auto allocs = state.job_allocs(job.namespace_(), job.id());
     std::erase_if(allocs, [&](const AllocPtr& one) { return one->alloc.task_group() != group.name(); });
@@ -74,6 +77,7 @@ std::optional<model::JobWait> held_template_change(const State& state, const mod
                (restarting && !one->brief.terminal() && has_dropped_events(*one));
     });
     if (held == allocs.end()) return {};
+    const int64_t now = time.now();
     const int64_t reported = restart_held_since(**held), began = reported != 0 ? reported : now;
     const int64_t length = model::template_deadline(group);
     const auto refusal =
@@ -93,7 +97,7 @@ std::optional<model::JobWait> held_template_change(const State& state, const mod
 
 // Reports a drain that has moved none of the group's allocations for a minute.
 std::optional<model::JobWait> held_drain(const State& state, const model::Job& job,
-                                         const model::TaskGroup& group, int64_t now) {
+                                         const model::TaskGroup& group, TrackedTime& time) {
     int64_t last_placed = 0;
     AllocPtr draining;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
@@ -107,8 +111,8 @@ std::optional<model::JobWait> held_drain(const State& state, const model::Job& j
     const auto node = state.node(draining->brief.node_id);
     const auto& drain = node->drain_strategy();
     const int64_t since = std::max(last_placed, drain.started_at());
-    if (now - since < kWaitReportedAfterNs) return {};
-    const auto refusal = StopBudget(state, job, group, {StopOperation::Drain, now}).check(*draining);
+    if (!time.has_reached(since + kWaitReportedAfterNs)) return {};
+    const auto refusal = StopBudget(state, job, group, {StopOperation::Drain, time.now()}).check(*draining);
     return make_wait(
         "drain-waiting",
         fmt::format("Group {:?} cannot leave draining node {:?} because {}. {}. To stop it now, run: drover "
@@ -149,12 +153,12 @@ UpdateOutlook update_outlook(const State& state, const model::Deployment& deploy
     return {.refusal = budget.check(*outdated.front())};
 }
 
-std::vector<model::JobWait> stop_waits(const State& state, const model::Job& job, int64_t now) {
+std::vector<model::JobWait> stop_waits(const State& state, const model::Job& job, TrackedTime& time) {
     std::vector<model::JobWait> waits;
     if (model::runs_to_completion(job.type())) return waits;
     for (const auto find : {held_deployment, held_template_change, held_drain})
         for (const auto& group : job.task_groups())
-            if (auto wait = find(state, job, group, now)) {
+            if (auto wait = find(state, job, group, time)) {
                 waits.push_back(std::move(*wait));
                 break;
             }

@@ -2,6 +2,7 @@
 // Finds the updates, drains and template changes that the stop budget holds back. Pure.
 #pragma once
 #include "server-lite/state/stop_budget.h"
+#include "server-lite/state/tracked_time.h"
 
 namespace drover::server {
 
@@ -14,6 +15,6 @@ UpdateOutlook update_outlook(const State& state, const model::Deployment& deploy
                              int64_t now);
 
 // Returns at most one wait of each kind, with its cause, its deadline and the way to override it.
-std::vector<model::JobWait> stop_waits(const State& state, const model::Job& job, int64_t now);
+std::vector<model::JobWait> stop_waits(const State& state, const model::Job& job, TrackedTime& time);
 
 }  // namespace drover::server

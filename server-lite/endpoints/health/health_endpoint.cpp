@@ -5,6 +5,7 @@
 #include "ports/metrics.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/health/isolation_problems.h"
+#include "server-lite/endpoints/health/job_problem_index.h"
 #include "server-lite/endpoints/health/plugin_versions.h"
 #include "server-lite/endpoints/health/problem_metrics.h"
 #include "server-lite/endpoints/health/problems.h"
@@ -15,8 +16,8 @@
 namespace drover::server {
 namespace {
 
-// Shares one scan of the jobs among all callers. While the state keeps changing, a scan is reused for ten
-// times as long as it took, so scans use less than a tenth of a core however many dashboards are open.
+// Shares one scan of the changed jobs among all callers. While the state keeps changing, a scan is reused for
+// ten times as long as it took, so scans use less than a tenth of a core however many dashboards are open.
 class JobProblemCache {
  public:
     std::shared_ptr<const ProblemVector> get(const Replica& replica, int64_t extra_reuse_ns = 0) {
@@ -28,8 +29,7 @@ class JobProblemCache {
         if (problems_ &&
             began < reuse_until_ + extra_reuse_ns + (state->index == index_ ? kUnchangedReuseNs : 0))
             return problems_;
-        problems_ =
-            std::make_shared<const ProblemVector>(find_job_problems(*state, replica.runtime.unix_now()));
+        problems_ = jobs_.update(replica.store.take_changed_jobs(), replica.runtime.unix_now());
         index_ = state->index;
         const auto ended = replica.runtime.mono_now();
         reuse_until_ = ended + kReuseFactor * (ended - began);
@@ -38,6 +38,7 @@ class JobProblemCache {
 
  private:
     std::mutex mutex_;
+    JobProblemIndex jobs_;
     std::shared_ptr<const ProblemVector> problems_;
     uint64_t index_ = 0;
     int64_t reuse_until_ = 0;
@@ -154,7 +155,7 @@ class HealthService {
             for (const auto& problem : *found)
                 if (problem.job_id().empty() || includes(problem.namespace_())) visible.push_back(&problem);
         cluster::ProblemList list;
-        rank_problems(std::move(visible), list);
+        rank_problems(visible, list);
         return list;
     }
 

@@ -58,15 +58,16 @@ std::string advice_to_replace(const State& state, const AllocRecord& record) {
 
 }  // namespace
 
-ProblemVector find_allocation_problems(const State& state, int64_t now) {
+ProblemVector find_allocation_problems(const State& state, std::string_view key, TrackedTime& time) {
     ProblemVector out;
-    std::set<std::pair<std::string_view, std::string_view>> pending;  // jobs that have been reported
-    state.allocs.each([&](std::string_view, const AllocPtr& record) {
+    bool level_reported = false;
+    state.allocs.each_in(Allocs::ByJob, key, [&](const AllocPtr& record) {
         const auto& alloc = record->brief;
         if (alloc.client_terminal) return;
         if (alloc.server_terminal) {
             const int64_t began = stop_began(*record);
-            if (now - began < kStopOverdueNs || is_cut_off(state.node(alloc.node_id).get())) return;
+            if (!time.has_reached(began + kStopOverdueNs) || is_cut_off(state.node(alloc.node_id).get()))
+                return;
             add_alloc_warning(
                 out, "stop-overdue", alloc,
                 fmt::format("A stopped allocation is still running and holds its resources. To end "
@@ -79,17 +80,22 @@ ProblemVector find_allocation_problems(const State& state, int64_t now) {
         if (level == Isolation::Privileged) return;
         const auto placed = required_isolation(
             model::wire_text(record->alloc.bytes(), model::Allocation::kIsolationFieldNumber));
-        if (placed < level && pending.emplace(alloc.ns, alloc.job_id).second)
-            add_alloc_warning(out, "isolation-pending", alloc,
-                              fmt::format("Runs at isolation level {}, below its namespace's {}. {}",
-                                          isolation_name(placed), isolation_name(level),
-                                          advice_to_replace(state, *record)));
+        if (placed >= level || std::exchange(level_reported, true)) return;
+        time.expire();  // the advice depends on the admission policies
+        add_alloc_warning(
+            out, "isolation-pending", alloc,
+            fmt::format("Runs at isolation level {}, below its namespace's {}. {}", isolation_name(placed),
+                        isolation_name(level), advice_to_replace(state, *record)));
     });
     return out;
 }
 
 ProblemVector find_unisolated_teams(const State& state) {
     ProblemVector out;
+    size_t teams = 0;
+    state.quota_use.each(
+        [&](std::string_view name, const auto&) { teams += name != model::kNamespaceDefault; });
+    if (teams < 2) return out;
     state.namespaces.each([&](std::string_view name, const RowPtr<Namespaces>& ns) {
         if (name == model::kNamespaceDefault || !ns->isolation().empty()) return;
         std::set<std::string_view> nodes;

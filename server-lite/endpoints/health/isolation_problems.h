@@ -4,12 +4,13 @@
 #include <functional>
 
 #include "server-lite/endpoints/health/problems.h"
+#include "server-lite/state/tracked_time.h"
 
 namespace drover::server {
 
-// Returns the problems of allocations: stops that take too long, and levels that do not apply yet. Visits
-// every allocation.
-ProblemVector find_allocation_problems(const State& state, int64_t now);
+// Returns the problems of the allocations of the job with this key, which may have been purged: stops that
+// take too long, and levels that do not apply yet.
+ProblemVector find_allocation_problems(const State& state, std::string_view key, TrackedTime& time);
 
 // Returns the namespaces that share a node without anyone having chosen their isolation level.
 ProblemVector find_unisolated_teams(const State& state);

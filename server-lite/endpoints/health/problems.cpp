@@ -230,31 +230,35 @@ void add_gpu_overuse(const State& state, const model::Node& node, const Heartbea
 
 }  // namespace
 
-ProblemVector find_job_problems(const State& state, int64_t now) {
-    ProblemVector out = find_allocation_problems(state, now);
+ProblemVector find_evacuation_problems(const State& state, int64_t now) {
+    ProblemVector out;
     state.nodes.each(
         [&](std::string_view, const NodePtr& node) { add_evacuation_problems(state, *node, now, out); });
-    size_t forecasts = forecasts_per_report(state);
-    state.jobs.each([&](std::string_view, const JobPtr& job) {
-        // A parent stands for its finished runs.
-        const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
-                                  state.job(job->namespace_(), job->parent_id());
-        if (job->stop() || finished_run) return;
-        if (job->type() == model::kJobTypeBatch && job->status() != model::kJobStatusDead)
-            for (const auto& node :
-                 avoided_nodes(state, *job, state.job_allocs(job->namespace_(), job->id())))
-                ProblemSubject(out, *job).add(
-                    "node-avoided", kSeverityWarning,
-                    fmt::format("The job avoids node {:?}, where it keeps failing while it works elsewhere. "
-                                "Run on that node: drover doctor",
-                                node->name()));
-        for (const auto& blocker : job_blockers(state, job, job_health(state, *job), now, forecasts))
-            if (blocker.severity != JobBlocker::Routine)
-                ProblemSubject(out, *job).add(
-                    blocker.kind.c_str(),
-                    blocker.severity == JobBlocker::Critical ? kSeverityCritical : kSeverityWarning,
-                    blocker.cause);
-    });
+    return out;
+}
+
+ProblemVector find_job_problems(const State& state, std::string_view key, TrackedTime& time,
+                                size_t& forecasts) {
+    ProblemVector out = find_allocation_problems(state, key, time);
+    const auto job = state.jobs.get(key);
+    if (!job) return out;
+    // A parent stands for its finished runs.
+    const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
+                              state.job(job->namespace_(), job->parent_id());
+    if (job->stop() || finished_run) return out;
+    if (job->type() == model::kJobTypeBatch && job->status() != model::kJobStatusDead)
+        for (const auto& node : avoided_nodes(state, *job, state.job_allocs(job->namespace_(), job->id())))
+            ProblemSubject(out, *job).add(
+                "node-avoided", kSeverityWarning,
+                fmt::format("The job avoids node {:?}, where it keeps failing while it works elsewhere. "
+                            "Run on that node: drover doctor",
+                            node->name()));
+    for (const auto& blocker : job_blockers(state, job, job_health(state, *job), time, forecasts))
+        if (blocker.severity != JobBlocker::Routine)
+            ProblemSubject(out, *job).add(
+                blocker.kind.c_str(),
+                blocker.severity == JobBlocker::Critical ? kSeverityCritical : kSeverityWarning,
+                blocker.cause);
     return out;
 }
 
@@ -373,14 +377,19 @@ void add_membership_problems(const State& current, const std::string& region,
                                  machine->id()));
 }
 
-void rank_problems(std::vector<const cluster::Problem*> problems, cluster::ProblemList& out) {
-    std::ranges::stable_sort(problems, std::greater(), [](const cluster::Problem* problem) {
-        return std::pair(problem->severity() == kSeverityCritical, problem->time());
-    });
+void rank_problems(const std::vector<const cluster::Problem*>& problems, cluster::ProblemList& out) {
+    // There can be a problem for each job, so the sort does not read them.
+    std::vector<std::tuple<bool, int64_t, size_t>> order;
+    order.reserve(problems.size());
+    for (const auto* problem : problems)
+        order.emplace_back(problem->severity() != kSeverityCritical, ~problem->time(), order.size());
+    std::ranges::sort(order);
     out.set_total(std::ssize(problems));
     std::map<std::string_view, int> listed;
-    for (const auto* problem : problems)
-        if (++listed[problem->kind()] <= kProblemsPerKindMax) *out.add_problems() = *problem;
+    for (const auto& entry : order)
+        if (const auto* problem = problems[std::get<size_t>(entry)];
+            ++listed[problem->kind()] <= kProblemsPerKindMax)
+            *out.add_problems() = *problem;
 }
 
 }  // namespace drover::server

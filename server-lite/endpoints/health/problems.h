@@ -4,13 +4,17 @@
 #include "proto/cluster/health.pb.h"
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/leader/heartbeats.h"
+#include "server-lite/state/tracked_time.h"
 
 namespace drover::server {
 
 using ProblemVector = std::vector<cluster::Problem>;
 
-// Returns the problems of the jobs in all namespaces. Visits every allocation.
-ProblemVector find_job_problems(const State& state, int64_t now);
+// Returns the problems of the job with this key. See job_blockers() for the other arguments.
+ProblemVector find_job_problems(const State& state, std::string_view key, TrackedTime& time,
+                                size_t& forecasts);
+// Returns the allocations that should leave a device, but cannot.
+ProblemVector find_evacuation_problems(const State& state, int64_t now);
 // `may_read` tells whether the caller may see the jobs of a namespace.
 ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now,
                                  const std::function<bool(std::string_view)>& may_read);
@@ -28,6 +32,6 @@ void add_membership_problems(const State& current, const std::string& region,
 
 // Adds the problems to `out` by urgency. Each kind has its own limit, so that a long queue cannot hide a lost
 // node.
-void rank_problems(std::vector<const cluster::Problem*> problems, cluster::ProblemList& out);
+void rank_problems(const std::vector<const cluster::Problem*>& problems, cluster::ProblemList& out);
 
 }  // namespace drover::server

@@ -69,13 +69,14 @@ Status job_list_with_health(const cluster::ListRequest& request, const State& st
     DROVER_CHECK(job_list(request, state, scope, response));
     const auto read_job = acl::RequiredCapability::parse("read-job");
     size_t forecasts = forecasts_per_report(state);
+    TrackedTime time(now);
     for (auto& stub : *response.mutable_jobs()) {
         const auto job = state.job(stub.namespace_(), stub.id());
         auto& health = *stub.mutable_health();
         health = job_health(state, *job);
         if (!read_job || !scope.caller().rights.may(*read_job, stub.namespace_())) continue;
         for (const auto& [kind, severity, cause, is_wait] :
-             job_blockers(state, job, health, now, forecasts)) {
+             job_blockers(state, job, health, time, forecasts)) {
             if (is_wait) {
                 *health.add_waits() = make_wait(kind.c_str(), cause.description, cause.time, cause.alloc_id);
                 continue;

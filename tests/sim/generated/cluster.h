@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a scenario on real servers and simulated clients.
 #pragma once
+#include "server-lite/endpoints/health/job_problem_index.h"
 #include "server-lite/testing/server_fixture.h"
 #include "tests/sim/generated/client.h"
 #include "tests/sim/generated/scenario.h"
@@ -21,12 +22,15 @@ class Observer {
         uint64_t index = 0;  // of the log
     };
     void observe_allocs(const State& state);
+    void check_problem_index();
     void observe_run(const State& state, const model::Job& job);
     void check_index(const model::Job& job, const model::RunIndex& range, const std::string& slot);
     void check_priority(const State& state, const AllocRecord& placed);
 
     Cluster& cluster_;
     StatePtr last_;
+    std::map<const StateStore*, JobProblemIndex> problems_;
+    int64_t problems_checked_ = 0;
     std::map<std::string, Seen> outcomes_;            // by job or slot
     std::map<std::string, int64_t> forgotten_since_;  // runs that wait although nothing is scheduled
 };

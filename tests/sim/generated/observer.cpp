@@ -45,7 +45,9 @@ void Observer::observe() {
     for (const auto& [id, since] : forgotten_since_)
         cluster_.ledger.check("waiting work is scheduled", cluster_.world.mono_now() < since + 10 * kSecond,
                               id);
-    if (last_ && last_->index == state->index) return;
+    const bool changed = !last_ || last_->index != state->index;
+    if (cluster_.world.mono_now() >= problems_checked_ + (changed ? 5 : 50) * kSecond) check_problem_index();
+    if (!changed) return;
     observe_allocs(*state);
     const bool nodes_changed = !last_ || state->table(TableId::Nodes) != last_->table(TableId::Nodes);
     std::erase_if(forgotten_since_, [&](const auto& one) { return !state->job("default", one.first); });
@@ -57,6 +59,21 @@ void Observer::observe() {
             observe_run(*state, *job);
     });
     last_ = state;
+}
+
+void Observer::check_problem_index() {
+    const auto text = [](const std::shared_ptr<const ProblemVector>& problems) {
+        std::string out;
+        for (const auto& one : *problems)
+            out += fmt::format("[{} {} {} {}]", one.subject(), one.kind(), one.severity(), one.description());
+        return out;
+    };
+    problems_checked_ = cluster_.world.mono_now();
+    const auto* store = cluster_.servers->leader_store();
+    const int64_t now = cluster_.world.unix_now();
+    const auto found = text(problems_[store].update(store->take_changed_jobs(), now));
+    const auto expected = text(JobProblemIndex().update({store->snapshot(), std::nullopt}, now));
+    cluster_.ledger.check("health equals a full scan", found == expected, found + ", expected " + expected);
 }
 
 void Observer::observe_allocs(const State& state) {

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// Keeps the problems of all jobs up to date. An update examines only the jobs that have changed, and those
+// whose result has expired (tracked_time.h), so healthy jobs cost nothing. The generated simulation compares
+// each update with a full scan.
+#pragma once
+#include "server-lite/endpoints/health/problems.h"
+#include "server-lite/state/changed_jobs.h"
+
+namespace drover::server {
+
+class JobProblemIndex {
+ public:
+    // Must be given every batch of one store.
+    std::shared_ptr<const ProblemVector> update(ChangedJobs::Batch changed, int64_t now);
+
+ private:
+    void examine(const State& state, std::string_view key, size_t& forecasts);
+    void add_expired(ChangedJobs::Keys& keys);
+
+    int64_t now_ = 0;
+    std::map<std::string, ProblemVector, std::less<>> by_job_;
+    std::map<std::string, int64_t, std::less<>> expiries_;
+    int64_t first_expiry_ = TrackedTime::kNever;  // a lower bound
+    std::shared_ptr<const ProblemVector> all_;    // null once it is outdated
+};
+
+}  // namespace drover::server
