@@ -15,6 +15,7 @@ from harness import Options, Table, machine_cpu_seconds, number, ratio, running_
 STARTS = 10
 PORTS = {"DynamicPorts": [{"Label": "http", "To": 80}]}
 BRIDGE = "The group's bridge, with a published port"
+ELAPSED = "The same bridge: elapsed time from submission to running"
 # The task's config and the group's networks.
 NETWORKS: dict[str, tuple[dict[str, Any], list[dict[str, Any]]]] = {
     "Host": ({"network_mode": "host"}, []),
@@ -66,16 +67,28 @@ def cpu_per_start(agent: Agent, driver: str, image: str, network: str, collect: 
     return (run(STARTS) - before) * 1000 / STARTS
 
 
+def start_ms(agent: Agent, driver: str, image: str) -> float:
+    tasks = [task(driver=driver, Config={"image": image})]
+    times = []
+    for index in range(5):
+        time.sleep(index / 10)  # Nomad reports on a timer, which back-to-back jobs would always just miss
+        service = job(f"job-{next(JOB_NUMBERS)}", tasks, Networks=NETWORKS[BRIDGE][1], EphemeralDisk={"SizeMB": 300})
+        times.append(seconds_until(agent, service, "Running"))
+    agent.stop_jobs()
+    return median(times) * 1000
+
+
 def starts(options: Options) -> Table:
     setups = [(DROVER, "oci"), (DROVER, "docker"), (options.peer, peer_driver(options))]
     yield "network", "drover, oci", "drover, docker", f"{options.peer_name}, {setups[2][1]}", "ratio of oci"
-    times: dict[str, list[list[float]]] = {network: [[] for _ in setups] for network in NETWORKS}
+    times: dict[str, list[list[float]]] = {network: [[] for _ in setups] for network in (*NETWORKS, ELAPSED)}
     with ImageRegistry(password=False) as registry:
         image = registry.push("bench:1", busybox_image().extend(Cmd=["sleep", "3600"], StopSignal="SIGKILL"))
         for column, (program, driver) in list(enumerate(setups)) * options.rounds:
             with container_agent(program, driver, registry, image) as agent:
                 for network in NETWORKS:
                     times[network][column].append(cpu_per_start(agent, driver, image, network))
+                times[ELAPSED][column].append(start_ms(agent, driver, image))
     for network, columns in times.items():
         yield network, *(number(median(column)) for column in columns), ratio(zip(columns[0], columns[2]))
 

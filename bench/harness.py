@@ -3,6 +3,7 @@
 import contextlib
 import math
 import os
+import re
 import subprocess
 import sys
 import time
@@ -92,13 +93,25 @@ def repeat(measure: Callable[[], Results], rounds: int) -> Table:
         yield label, spread([run[label] for run in runs])
 
 
-def pss_kib(pids: Iterable[int]) -> int:
+def pss_kib(pids: Iterable[int], field: str = "Pss") -> int:
     total = 0
     for pid in pids:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
-            total += sum(int(line.split()[1]) for line in lines if line.startswith("Pss:"))
+            total += sum(int(line.split()[1]) for line in lines if line.startswith(field + ":"))
     return total
+
+
+def relocated_kib(pids: Iterable[int]) -> int:
+    """Returns the private copies of read-only file pages. The loader writes them in position-independent code."""
+    pattern = re.compile(r" r--p [^\n]* /.*?^Anonymous: +(\d+)", re.S | re.M)
+    return sum(int(size) for pid in pids for size in pattern.findall(Path(f"/proc/{pid}/smaps").read_text()))
+
+
+def kernel_kib() -> int:
+    """Returns the whole machine's kernel memory that cannot be reclaimed."""
+    fields = dict(line.split()[:2] for line in Path("/proc/meminfo").read_text().splitlines())
+    return sum(int(fields[name + ":"]) for name in ("SUnreclaim", "KernelStack", "PageTables", "Percpu"))
 
 
 def cpu_seconds(pids: Iterable[int]) -> float:

@@ -8,7 +8,10 @@ import gzip
 import os
 import random
 import subprocess
+import tempfile
+import time
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import median
 from typing import Any
@@ -40,7 +43,7 @@ def filled_layer(position: int, size: int) -> bytes:
     return layer(*entries)
 
 
-def push_images(registry: ImageRegistry) -> None:
+def push_images(registry: ImageRegistry, copies: Path) -> None:
     """Pushes bench:gzip and bench:zstd, with one layer in memory at a time."""
     blobs: dict[str, list[dict[str, Any]]] = defaultdict(list)
     diff_ids = []
@@ -50,6 +53,7 @@ def push_images(registry: ImageRegistry) -> None:
         packed = {"gzip": gzip.compress(content, 6),
                   "zstd": subprocess.check_output([require_program("zstd"), "-3", "-c"], input=content)}
         for method, data in packed.items():
+            (copies / f"{position}.{method}").write_bytes(data)
             blobs[method].append(registry.push_blob("bench", data) | {"mediaType": f"{OCI}layer.v1.tar+{method}"})
     image = Image([], {"Cmd": ["/bin/sleep", "3600"], "StopSignal": "SIGKILL"}, diff_ids=diff_ids)
     config = registry.push_blob("bench", image.config_blob()) | {"mediaType": OCI + "config.v1+json"}
@@ -68,13 +72,31 @@ def seconds_to_running(program: str, driver: str, registry: ImageRegistry, metho
         return seconds
 
 
+def seconds_to_untar(copies: Path, method: str) -> float:
+    """Only decompresses and writes the layers, on all cores, with the same libraries that drover uses."""
+    program = require_program("igzip" if method == "gzip" else "zstd")
+    with tempfile.TemporaryDirectory() as target, ThreadPoolExecutor(os.cpu_count()) as pool:
+        os.sync()
+        start = time.monotonic()
+        list(pool.map(lambda blob: subprocess.run(["tar", "-I", program, "-xf", blob, "-C", target], check=True),
+                      copies.glob(f"*.{method}")))
+        os.sync()
+        return time.monotonic() - start
+
+
 def pull(options: Options) -> Table:
-    setups = [(DROVER, "oci", "gzip"), (options.peer, peer_driver(options), "gzip"), (DROVER, "oci", "zstd")]
-    yield "layers", "drover, oci", f"{options.peer_name}, {setups[1][1]}", "ratio"
-    with ImageRegistry(password=False) as registry:
-        push_images(registry)
-        rounds = [[seconds_to_running(program, driver, registry, method) for program, driver, method in setups]
-                  for _ in range(options.rounds)]
-    with_gzip, peer, with_zstd = zip(*rounds)
-    yield "gzip", number(median(with_gzip)), number(median(peer)), ratio(zip(with_gzip, peer))
-    yield "zstd", number(median(with_zstd)), "", ratio(zip(with_zstd, peer))
+    driver = peer_driver(options)
+    yield "layers", "drover, oci", f"{options.peer_name}, {driver}", "ratio", "`tar` alone", "ratio to `tar`"
+    ours: dict[str, list[float]] = {"gzip": [], "zstd": []}
+    untar: dict[str, list[float]] = defaultdict(list)
+    peer = []
+    with ImageRegistry(password=False) as registry, tempfile.TemporaryDirectory() as copies:
+        push_images(registry, Path(copies))
+        for _ in range(options.rounds):
+            peer.append(seconds_to_running(options.peer, driver, registry, "gzip"))
+            for method, times in ours.items():
+                times.append(seconds_to_running(DROVER, "oci", registry, method))
+                untar[method].append(seconds_to_untar(Path(copies), method))
+    for method, times in ours.items():
+        yield (method, number(median(times)), number(median(peer)) if method == "gzip" else "", ratio(zip(times, peer)),
+               number(median(untar[method])), ratio(zip(times, untar[method])))

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures the tables of docs/reference/performance.md and the README on the release build, and prints them.
 
-Each table runs in its own sandbox with no outside network. Needs root, Debian's wrk, the programs from
+Each table runs in its own sandbox with no outside network. Needs root, Debian's wrk and isal, the programs from
 `./run-tests prepare`, and an otherwise idle machine.
 """
 import argparse
@@ -19,6 +19,7 @@ import acl_cost  # noqa: E402
 import cluster_scale  # noqa: E402
 import container_cost  # noqa: E402
 import feature_cost  # noqa: E402
+import headline  # noqa: E402
 import image_pull  # noqa: E402
 import request_cost  # noqa: E402
 import server_cost  # noqa: E402
@@ -29,7 +30,7 @@ from harness import Options, Table  # noqa: E402
 from require import BUILD, require_program  # noqa: E402
 
 TABLES: dict[str, Callable[[Options], Table]] = {
-    "headline": task_cost.headline,
+    "tasks": task_cost.tasks,
     "agent": task_cost.agent_overhead,
     "logs": task_cost.logs,
     "features": feature_cost.features,
@@ -45,6 +46,7 @@ TABLES: dict[str, Callable[[Options], Table]] = {
     "slurm": slurm_cost.commands,
     "packing": trace_results.packing,
     "waits": trace_results.waits,
+    "headline": headline.summary,
 }
 # The programs in bench/ that a table needs. They are built first, so that no compiler runs during a measurement.
 PROGRAMS = {"logs": ["log_writer"], "plugins": ["plugin_numbers"], "scale": ["cluster_clients", "server_bench"],

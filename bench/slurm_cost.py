@@ -22,10 +22,11 @@ TIMEOUT_SECONDS = 1800
 
 
 class TunedSlurm(SlurmCluster):
-    """Schedules as soon as it can, logs only errors, samples no usage, and batches its database commits."""
+    """Follows Slurm's high-throughput guide, but without scheduling delays, which would slow these measurements."""
     settings = """SchedulerParameters=batch_sched_delay=0,sched_min_interval=0,sched_interval=1
 JobAcctGatherType=jobacct_gather/none
 JobCompType=jobcomp/none
+SchedulerType=sched/builtin
 SlurmctldDebug=error
 SlurmdDebug=error
 MaxJobCount=100000
@@ -73,7 +74,7 @@ def squeue_ms(cluster: BatchCluster, queued: int) -> float:
 def measure(system: type[BatchCluster], trials: int = TRIALS, queued: int = QUEUED) -> Results:
     with system() as cluster:
         results = {"`sbatch` to the script's start, ms": median(start_ms(cluster, i) for i in range(SAMPLES)),
-                   f"array of {trials:,} trivial trials, s": array_seconds(cluster, trials),
+                   f"Array of {trials:,} trivial trials, s": array_seconds(cluster, trials),
                    f"`squeue` with {queued:,} queued jobs, ms": squeue_ms(cluster, queued)}
     return results
 

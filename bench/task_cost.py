@@ -8,8 +8,9 @@ from pathlib import Path
 from statistics import median
 
 from drover import Agent, job, task, wait_for
-from harness import (Options, Results, Table, bench_program, compare, cpu_seconds, machine_cpu_seconds, percent_of_core,
-                     pss_kib, running_agent, seconds_until, stopped_agent, wait_until_idle)
+from harness import (Options, Results, Table, bench_program, compare, cpu_seconds, kernel_kib, machine_cpu_seconds,
+                     percent_of_core, pss_kib, relocated_kib, running_agent, seconds_until, stopped_agent,
+                     wait_until_idle)
 
 SERVICES, BATCH_TASKS, LOAD_TASKS = 20, 200, 100
 SETTLE_SECONDS = 15  # idle threads have exited by then, and new allocations count as healthy
@@ -24,7 +25,7 @@ def find_processes(pattern: str) -> list[int]:
     return [int(pid) for pid in subprocess.check_output(["pgrep", "--full", pattern], text=True).split()]
 
 
-def measure_headline(program: str) -> Results:
+def measure_tasks(program: str) -> Results:
     with running_agent(program) as agent:
         os.sync()  # otherwise this run pays for the previous one's writes
         wait_until_idle(agent)
@@ -37,17 +38,15 @@ def measure_headline(program: str) -> Results:
         for index in range(SERVICES):
             time.sleep(index / SERVICES / 2)  # Nomad reports on a timer, which back-to-back jobs would always just miss
             starts.append(seconds_until(agent, job(f"service-{index}", [task()]), "Running"))
-        memory = pss_kib(find_processes(SUPERVISORS))
         agent.stop_jobs()
-    return {"Supervisor memory per raw_exec task, KiB": memory / SERVICES,
-            "Submission to running task, ms": median(starts) * 1000,
+    return {"Submission to running task, ms": median(starts) * 1000,
             "Short batch tasks per second": BATCH_TASKS / seconds,
             "CPU time per short batch task, ms": cpu * 1000 / BATCH_TASKS}
 
 
-def headline(options: Options) -> Table:
+def tasks(options: Options) -> Table:
     yield options.comparison_header()
-    yield from compare(measure_headline, options.programs, options.rounds)
+    yield from compare(measure_tasks, options.programs, options.rounds)
 
 
 def measure_start(program: str) -> Results:
@@ -83,18 +82,26 @@ def seconds_to_reattach(agent: Agent) -> float:
 
 
 def measure_agent(program: str) -> Results:
+    def all_processes() -> list[int]:
+        return find_processes(f"{SUPERVISORS}|drover-(logd|driver|device)|(drover|nomad) agent")
+
     with running_agent(program) as agent:
+        seconds_until(agent, job("first", [task(command="/bin/true", args=())], kind="batch"), "Complete")
+        for path in ("jobs", "job/first/allocations", "nodes", "evaluations"):
+            agent.get(f"/v1/{path}")
         time.sleep(SETTLE_SECONDS)
-        pid = agent.process.pid
-        idle, helpers = pss_kib([pid]), pss_kib(agent.processes())
+        idle, private = pss_kib(all_processes()), pss_kib(all_processes(), "Pss_Anon")
+        kernel_before = kernel_kib()
         start = seconds_until(agent, job("load", [task()], count=LOAD_TASKS), "Running", pause=0.01)
         time.sleep(SETTLE_SECONDS)
-        everything = sorted({pid, *find_processes(f"{SUPERVISORS}|drover-(logd|driver)")})
-        results = {"Idle memory of the agent, MiB": idle / 1024,
-                   "Idle memory with plugins and log collector, MiB": (idle + helpers) / 1024,
+        everything, kernel = all_processes(), kernel_kib() - kernel_before
+        results = {"Memory of all processes after one job, MiB": idle / 1024,
+                   "Of that, private memory, MiB": private / 1024,
                    f"{LOAD_TASKS} tasks, submission to all running, s": start,
-                   f"Memory of all processes with {LOAD_TASKS} idle tasks, MiB": pss_kib(everything) / 1024,
-                   "Their CPU use, % of a core": percent_of_core(everything, 5),
+                   f"Total memory with {LOAD_TASKS} idle tasks, MiB": (pss_kib(everything) + kernel) / 1024,
+                   "Of that, kernel memory, MiB": kernel / 1024,
+                   "Of that, relocated program data, MiB": relocated_kib(everything) / 1024,
+                   "CPU use with those tasks, % of a core": percent_of_core(everything, 5),
                    "Reattaching to those tasks after `kill -9` of the agent, s": seconds_to_reattach(agent)}
         agent.stop_jobs()
     return results
