@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // sandbox: runs a job's shell script in a container, so teams at any isolation level can use it.
-// [sandbox]
 #include <drover/config.h>
 #include <drover/container.h>
 
 namespace sdk = drover::sdk;
 
+// [sandbox]
 struct Script {
     std::string script;
 };
