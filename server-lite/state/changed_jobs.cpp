@@ -44,8 +44,9 @@ ChangedJobs::Batch ChangedJobs::take() {
     std::unique_lock lock(mutex_);
     const StatePtr state = state_;
     auto pending = std::exchange(pending_, Pending());
+    const uint64_t sequence = ++sequence_;
     lock.unlock();
-    if (!pending) return {state, std::nullopt};
+    if (!pending) return {state, std::nullopt, sequence};
 
     Keys& jobs = pending->jobs;
     for (const auto& node : pending->nodes)
@@ -58,7 +59,7 @@ ChangedJobs::Batch ChangedJobs::take() {
     for (const auto& key : jobs)
         if (const auto job = state->jobs.get(key); job && !job->parent_id().empty())
             jobs.insert(job_key(job->namespace_(), job->parent_id()));
-    return {state, std::move(jobs)};
+    return {state, std::move(jobs), sequence};
 }
 
 }  // namespace drover::server

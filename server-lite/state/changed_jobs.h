@@ -15,6 +15,7 @@ class ChangedJobs {
     struct Batch {
         StatePtr state;
         std::optional<Keys> jobs;  // nullopt if any job may have changed
+        uint64_t sequence = 0;     // counts the calls of take(), so that a reader notices a missed batch
     };
 
     void add(StatePtr state, const Changes& changes);
@@ -32,6 +33,7 @@ class ChangedJobs {
     std::mutex mutex_;
     StatePtr state_ = std::make_shared<const State>();
     std::optional<Pending> pending_;
+    uint64_t sequence_ = 0;
 };
 
 }  // namespace drover::server

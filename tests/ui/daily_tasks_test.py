@@ -140,6 +140,12 @@ class DailyTasks(AclPageTest):
         page.see("2 succeeded")
         page.wait_gone("Retry")
 
+    def test_run_usage(self) -> None:
+        self.register(job("measured", [shell("echo ready; sleep 600") | {"Init": {}}], "batch"))
+        self.agent.wait_status("measured", "running")
+        self.agent.put("/v1/run/measured", {"Action": "cancel"})
+        self.visit("/ui/jobs/measured@default").see("Number", "Stopped by", "Peak memory", "CPU time")
+
     def test_action_by_keyboard(self) -> None:
         page = self.visit("/ui/jobs/web@default")
         self.assert_read_only("web.g[0]")

@@ -19,7 +19,8 @@ std::shared_ptr<const ProblemVector> JobProblemIndex::update(ChangedJobs::Batch 
     const State& state = *changed.state;
     size_t forecasts = forecasts_per_report(state);
     const bool clock_went_back = now < std::exchange(now_, now);
-    if (!changed.jobs || clock_went_back) {
+    const bool missed_batch = changed.sequence != std::exchange(sequence_, changed.sequence) + 1;
+    if (!changed.jobs || missed_batch || clock_went_back) {
         by_job_.clear();
         expiries_.clear();
         all_.reset();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps the problems of all jobs up to date. An update examines only the jobs that have changed, and those
 // whose result has expired (tracked_time.h), so healthy jobs cost nothing. The generated simulation compares
-// each update with a full scan.
+// updates with a full scan.
 #pragma once
 #include "server-lite/endpoints/health/problems.h"
 #include "server-lite/state/changed_jobs.h"
@@ -10,7 +10,7 @@ namespace drover::server {
 
 class JobProblemIndex {
  public:
-    // Must be given every batch of one store.
+    // All batches must come from the same store.
     std::shared_ptr<const ProblemVector> update(ChangedJobs::Batch changed, int64_t now);
 
  private:
@@ -18,6 +18,7 @@ class JobProblemIndex {
     void add_expired(ChangedJobs::Keys& keys);
 
     int64_t now_ = 0;
+    uint64_t sequence_ = 0;
     std::map<std::string, ProblemVector, std::less<>> by_job_;
     std::map<std::string, int64_t, std::less<>> expiries_;
     int64_t first_expiry_ = TrackedTime::kNever;  // a lower bound
