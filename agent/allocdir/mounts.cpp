@@ -5,6 +5,8 @@
 #include <limits.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -99,16 +101,17 @@ Status bind_mount(const Directory::Entry& source, const std::string& root, const
     // A copy of the mounts that nobody sees is given its options first: a shared one would pass what is unmounted
     // here on to the host.
     constexpr unsigned kFlags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE;
-    UniqueFd tree(::open_tree(source.fd.get(), "", kFlags));
+    UniqueFd tree(static_cast<int>(::syscall(SYS_open_tree, source.fd.get(), "", kFlags)));
     if (!tree) return Error::from_errno(fmt::format("open_tree {}", source.path));
     struct mount_attr attributes {};
     attributes.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
     if (access == Access::ReadOnly) attributes.attr_set |= MOUNT_ATTR_RDONLY;
     attributes.propagation = MS_PRIVATE;
-    if (::mount_setattr(tree.get(), "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes) != 0)
+    if (::syscall(SYS_mount_setattr, tree.get(), "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes,
+                  sizeof attributes) != 0)
         return Error::from_errno(fmt::format("mount_setattr {}", source.path));
-    if (::move_mount(tree.get(), "", point.fd.get(), "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) !=
-        0)
+    if (::syscall(SYS_move_mount, tree.get(), "", point.fd.get(), "",
+                  MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) != 0)
         return Error::from_errno(fmt::format("mount {} at {}", source.path, inside));
     return {};
 }

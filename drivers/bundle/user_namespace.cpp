@@ -118,13 +118,14 @@ Result<IdMapper> IdMapper::create(const IdMap& ids, const std::string& mounts_di
 }
 
 Result<std::string> IdMapper::map(const std::string& source, bool read_only) {
-    const UniqueFd tree(
-        ::open_tree(AT_FDCWD, source.c_str(), OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE));
+    const UniqueFd tree(static_cast<int>(::syscall(SYS_open_tree, AT_FDCWD, source.c_str(),
+                                                   OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE)));
     struct stat info {};
     if (!tree || ::fstat(tree.get(), &info) != 0) return Error::from_errno("open " + source);
     mount_attr attributes{};
     const auto apply = [&](unsigned flags) {
-        return ::mount_setattr(tree.get(), "", AT_EMPTY_PATH | flags, &attributes, sizeof attributes) == 0;
+        return ::syscall(SYS_mount_setattr, tree.get(), "", AT_EMPTY_PATH | flags, &attributes,
+                         sizeof attributes) == 0;
     };
     attributes.attr_set = read_only ? MOUNT_ATTR_RDONLY : 0;
     attributes.propagation = MS_PRIVATE;  // or unmounting the copy would unmount the original's submounts
@@ -142,7 +143,7 @@ Result<std::string> IdMapper::map(const std::string& source, bool read_only) {
         DROVER_CHECK(mounts_.ensure_dir(name, {0700}));
     else
         DROVER_CHECK(mounts_.create(name, {}));
-    if (::move_mount(tree.get(), "", AT_FDCWD, path.c_str(), MOVE_MOUNT_F_EMPTY_PATH) != 0)
+    if (::syscall(SYS_move_mount, tree.get(), "", AT_FDCWD, path.c_str(), MOVE_MOUNT_F_EMPTY_PATH) != 0)
         return Error::from_errno("mount " + path);
     return path;
 }

@@ -151,11 +151,12 @@ void open_source(Attachment& item) {
     check(::fstat(fd, &item.source), "stat", item.host_path);
     if (item.kind != "device") {
         constexpr unsigned kWholeTree = AT_EMPTY_PATH | AT_RECURSIVE;
-        item.tree = check(::open_tree(fd, "", OPEN_TREE_CLONE | kWholeTree), "bind", item.host_path);
+        item.tree =
+            check(::syscall(SYS_open_tree, fd, "", OPEN_TREE_CLONE | kWholeTree), "bind", item.host_path);
         mount_attr options{};
         options.attr_set = MOUNT_ATTR_NOSUID | (item.kind.starts_with("ro") ? MOUNT_ATTR_RDONLY : 0);
         options.propagation = item.kind.ends_with(",slave") ? MS_SLAVE : MS_PRIVATE;
-        check(::mount_setattr(item.tree, "", kWholeTree, &options, sizeof options), "restrict",
+        check(::syscall(SYS_mount_setattr, item.tree, "", kWholeTree, &options, sizeof options), "restrict",
               item.host_path);
     }
     ::close(fd);
@@ -177,8 +178,8 @@ void add_device(const Attachment& item) {
 
 void add_mount(const Attachment& item) {
     create_node(item.task_path, S_ISDIR(item.source.st_mode) ? S_IFDIR | 0755 : S_IFREG | 0644);
-    check(::move_mount(item.tree, "", AT_FDCWD, item.task_path.c_str(),
-                       MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS),
+    check(::syscall(SYS_move_mount, item.tree, "", AT_FDCWD, item.task_path.c_str(),
+                    MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS),
           "mount", item.task_path);
 }
 

@@ -6,6 +6,8 @@
 #include <sys/mount.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <fstream>
@@ -25,9 +27,9 @@ Error unusable(std::string reason) {
 
 Status check_kernel() {
     if (::geteuid() != 0) return unusable("the driver needs root; run the agent as root");
-    if (::mount_setattr(-1, "", 0, nullptr, 0) != 0 && errno == ENOSYS)
+    if (::syscall(SYS_mount_setattr, -1, "", 0, nullptr, 0) != 0 && errno == ENOSYS)
         return unusable("the kernel lacks mount_setattr; use Linux 5.12 or later");
-    if (!drover::UniqueFd(::fsopen("overlay", FSOPEN_CLOEXEC)))
+    if (!drover::UniqueFd(static_cast<int>(::syscall(SYS_fsopen, "overlay", FSOPEN_CLOEXEC))))
         return Error::from_errno("the driver needs the overlay kernel module and CAP_SYS_ADMIN");
     return {};
 }
