@@ -3,26 +3,13 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "base/distribution.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "fingerprint/detector.h"
 
 namespace drover::fingerprint {
 namespace {
-
-std::string os_release(const std::string& text, std::string_view key) {
-    for (const auto& line : split(text, '\n')) {
-        const auto equals = line.find('=');
-        if (equals == std::string::npos || trim(std::string_view(line).substr(0, equals)) != key) continue;
-        std::string_view value = trim(std::string_view(line).substr(equals + 1));
-        if (value.size() >= 2 && (value.front() == '"' || value.front() == '\'') &&
-            value.back() == value.front()) {
-            value = value.substr(1, value.size() - 2);
-        }
-        return std::string(value);
-    }
-    return "";
-}
 
 // The firmware's id where it has one, else the installation's, in the form of a UUID.
 std::string host_id(const Input& input) {
@@ -46,19 +33,19 @@ Status detect_host(const Input& input, model::Node& node) {
     set_attribute(node, "kernel.version", system.release);
     set_attribute(node, "kernel.arch", system.machine);
     const std::string release = read_line(input, "/etc/os-release");
-    std::string name = os_release(release, "ID");
+    std::string name = os_release_value(release, "ID");
     // Jobs know these by the names in their release files.
     if (name == "rhel") name = "redhat";
     if (name == "amzn") name = "amazon";
     if (name == "ol") name = "oracle";
-    std::string version = os_release(release, "VERSION_ID");
+    std::string version = os_release_value(release, "VERSION_ID");
     if (name == "debian") {  // os-release has the major version only
         const std::string full = read_line(input, "/etc/debian_version");
         if (!full.empty()) version = full;
     }
     set_attribute(node, "os.name", name.empty() ? "linux" : name);
     set_attribute(node, "os.version", version);
-    if (const std::string build = os_release(release, "BUILD_ID"); !build.empty())
+    if (const std::string build = os_release_value(release, "BUILD_ID"); !build.empty())
         set_attribute(node, "os.build", build);
     set_attribute(node, "unique.hostname", system.nodename);
     if (const std::string id = host_id(input); !id.empty()) set_attribute(node, "unique.host_id", id);

@@ -13,6 +13,7 @@
 
 #include "agent/allocdir/mounts.h"
 #include "base/clock.h"
+#include "base/distribution.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/search_path.h"
@@ -59,7 +60,9 @@ Status size_image(int file, int64_t size_mb) {
 
 Status format_image(const std::string& path, int64_t size_mb) {
     const auto program = find_program("mkfs.ext4", kDefaultPath);
-    if (!program) return Error(Code::FailedPrecondition, "mkfs.ext4 is missing; run `apt install e2fsprogs`");
+    if (!program)
+        return make_error(Code::FailedPrecondition, "mkfs.ext4 is missing; install it ({})",
+                          install_hint("e2fsprogs"));
     // The file is all zeros, so nothing needs to be initialized. Discarding would give up the reservation.
     constexpr const char* kLazy = "lazy_itable_init=1,lazy_journal_init=1,nodiscard";
     const auto journal = fmt::format("size={}", journal_mb(size_mb));

@@ -3,6 +3,7 @@
 
 #include "agent/network/bridge_config.h"
 #include "base/clock.h"
+#include "base/distribution.h"
 #include "base/files.h"
 #include "base/search_path.h"
 #include "base/subprocess.h"
@@ -78,8 +79,9 @@ void check_bridge(const net::Bridge& bridge, Report& report) {
         return report.problem(
             Severity::Warning, "bridge", fmt::format("{}: {}", bridge.name, message),
             message.find("iptables") != std::string::npos
-                ? "Run `apt install iptables`. If the kernel lacks its backend, select the other "
-                  "one with `update-alternatives --config iptables`."
+                ? fmt::format("Install iptables ({}). If the kernel lacks its backend, select the other "
+                              "one with `update-alternatives --config iptables`.",
+                              install_hint("iptables"))
                 : "Run `modprobe -a bridge veth`. Start a container with `--privileged`.");
     }
     std::vector<std::string> failures;

@@ -3,6 +3,7 @@
 #include "agent/common/client_config.h"
 #include "agent/network/cni.h"
 #include "agent/storage/volumes/volume_states.h"
+#include "base/distribution.h"
 #include "base/files.h"
 #include "cgroup/controllers.h"
 #include "cli/doctor/bridge_checks.h"
@@ -108,8 +109,8 @@ void check_cni_plugins(const std::string& mode, const agent::cni::Config& networ
     report.problem(
         Severity::Warning, "cni",
         fmt::format("network mode {} needs plugins that are not in {}: {}", mode, path, join(missing, ", ")),
-        "Install them (`apt install containernetworking-plugins` has the standard ones), or set "
-        "client.cni_path.");
+        fmt::format("Install them, or set client.cni_path. One package has the standard plugins ({}).",
+                    install_hint("containernetworking-plugins")));
 }
 
 void check_cni(const Host& host, Report& report) {

@@ -2,6 +2,7 @@
 // Turns the fingerprints of drivers and device plugins into findings.
 #include <algorithm>
 
+#include "base/distribution.h"
 #include "base/files.h"
 #include "cli/doctor/plugin_probe.h"
 #include "cli/doctor/trial_task.h"
@@ -33,17 +34,21 @@ std::string driver_fix(const agent::DriverStatus& driver) {
     if (mentions(driver.description, "cgroup") || mentions(driver.description, "mountpoint for"))
         return "Give the agent working cgroups; see the cgroups check.";
     if (driver.name == "exec")
-        return "Run `apt install runc`, or correct the plugin's runtime. Start a container with "
-               "`--privileged`.";
-    if (driver.name == "java") return "Run `apt install runc default-jre-headless`.";
+        return fmt::format(
+            "Install runc ({}), or correct the plugin's runtime. Start a container with "
+            "`--privileged`.",
+            install_hint("runc"));
+    if (driver.name == "java")
+        return fmt::format("Install runc and Java ({}).", install_hint("runc default-jre-headless"));
     if (driver.name == "oci" && mentions(driver.description, "data_root"))
         return "Mount the disk and create the directory, or remove data_root from the oci plugin.";
     if (driver.name == "oci" && mentions(driver.description, "overlayfs"))
         return "Put the data directory on a volume with ext4, XFS or Btrfs.";
-    if (driver.name == "oci") return "Run `apt install runc`.";
-    if (driver.name == "qemu") return "Run `apt install qemu-system-x86`.";
+    if (driver.name == "oci") return fmt::format("Install runc ({}).", install_hint("runc"));
+    if (driver.name == "qemu") return fmt::format("Install QEMU ({}).", install_hint("qemu-system-x86"));
     if (driver.name == "docker")
-        return "Install and start Docker (`apt install docker.io`), or correct the plugin's endpoint.";
+        return fmt::format("Install and start Docker ({}), or correct the plugin's endpoint.",
+                           install_hint("docker.io"));
     return fmt::format("See docs/reference/drivers/{}.md.", driver.name);
 }
 

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "base/distribution.h"
 #include "base/escape.h"
 #include "base/files.h"
 #include "base/search_path.h"
@@ -82,7 +83,8 @@ std::string fatal_message(std::string_view output) {
 
 Result<std::string> find_skopeo() {
     if (auto path = find_program("skopeo")) return std::move(*path);
-    return make_error(Code::FailedPrecondition, "skopeo is not in PATH; install it (`apt install skopeo`)");
+    return make_error(Code::FailedPrecondition, "skopeo is not in PATH; install it ({})",
+                      install_hint("skopeo"));
 }
 
 Error explain_skopeo_error(std::string_view output, std::string_view name) {

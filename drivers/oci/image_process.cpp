@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Combines the task's process settings with the image's defaults, by Docker's rules.
+#include "base/distribution.h"
 #include "base/search_path.h"
 #include "drivers/container/image_user.h"
 #include "drivers/oci/container_request.h"
@@ -26,8 +27,8 @@ Status add_init(Bundle& bundle) {
     constexpr char kInit[] = "/.drover-init";
     const auto path = find_init_program();
     if (!path)
-        return make_error(Code::FailedPrecondition,
-                          "init: this node has no init program; run `apt install tini`");
+        return make_error(Code::FailedPrecondition, "init: this node has no init program; install one ({})",
+                          install_hint("tini"));
     DROVER_TRY(const auto root, Directory::open(bundle.root));
     DROVER_CHECK(root.remove_all(kInit));  // the image may have a symlink there
     bundle.mounts.push_back({*path, kInit, {"ro", "rprivate"}});

@@ -5,6 +5,7 @@ drover_room(NAME base LIBS drover_fmt
     contain.cpp
     directory.cpp
     disk_usage.cpp
+    distribution.cpp
     files.cpp
     glob.cpp
     hidden_paths.cpp
@@ -39,6 +40,7 @@ drover_test(NAME base DEPS base
     contain_test.cpp
     directory_test.cpp
     disk_usage_test.cpp
+    distribution_test.cpp
     files_test.cpp
     glob_test.cpp
     host_port_test.cpp
