@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Links gRPC and protobuf statically, so that a plugin starts faster and uses less memory. Used by our own build and,
 # installed, by whoever links the plugin SDK. Needs find_package(Threads) and (PkgConfig) before it.
-#   drover_grpc         OpenSSL, zlib and c-ares are shared libraries, so that they get the system's security updates
+#   drover_grpc         OpenSSL, zlib and c-ares are shared libraries
 #   drover_grpc_static  only glibc is shared
 function(drover_add_grpc target flags)  # the remaining arguments name the shared libraries
   set(shared pthread dl rt m c ${ARGN})
@@ -31,5 +31,5 @@ if(NOT TARGET drover_grpc)
   separate_arguments(grpc_static_libs)
   drover_add_grpc(drover_grpc "${grpc_static_libs}" ssl crypto z cares atomic)
   drover_add_grpc(drover_grpc_static "${grpc_static_libs}")
-  target_link_options(drover_grpc_static INTERFACE -static-libstdc++ -static-libgcc)
+  target_link_options(drover_grpc_static INTERFACE -static-libstdc++ -static-libgcc -Wl,--undefined=drover_glibc_compat)
 endif()

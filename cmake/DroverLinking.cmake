@@ -1,5 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-# Links fmt and RE2 statically, because their sonames differ between distributions (packaging/README.md).
+# Links fmt and RE2 statically, because their sonames differ between distributions, and supplies the functions that
+# glibc 2.34 lacks (packaging/README.md).
+
+# For programs with a static C++ runtime. The symbols are hidden, so that the host's libraries still use glibc's.
+add_library(drover_glibc_compat STATIC EXCLUDE_FROM_ALL ${CMAKE_CURRENT_LIST_DIR}/glibc_compat.c)
+set_target_properties(drover_glibc_compat PROPERTIES C_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON)
+target_compile_options(drover_glibc_compat PRIVATE ${DROVER_WARNINGS} -g0)
 
 # Sanitized programs are not shipped, and --as-needed would drop libraries whose functions a sanitizer intercepts.
 if(DROVER_SANITIZE)

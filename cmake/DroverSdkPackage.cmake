@@ -9,8 +9,9 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs ${PROJECT_SOURCE_DIR}/examples DEST
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION ${sdk_docs} COMPONENT plugin-sdk)
 install(FILES ${PROJECT_SOURCE_DIR}/packaging/doc/sdk-copyright DESTINATION ${sdk_docs} RENAME copyright
   COMPONENT plugin-sdk)
-install(CODE "execute_process(COMMAND \"${PROJECT_SOURCE_DIR}/packaging/bundle_libraries.py\" sdk
-  \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\" COMMAND_ERROR_IS_FATAL ANY)" COMPONENT plugin-sdk-notices EXCLUDE_FROM_ALL)
+install(CODE "execute_process(COMMAND \"${PROJECT_SOURCE_DIR}/packaging/bundle_libraries.py\" sdk \"${CMAKE_SYSROOT}/\"
+  \"${CMAKE_LIBRARY_ARCHITECTURE}\" \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\"
+  COMMAND_ERROR_IS_FATAL ANY)" COMPONENT plugin-sdk-notices EXCLUDE_FROM_ALL)
 
 # For projects without CMake.
 get_target_property(grpc_link drover_grpc_static INTERFACE_LINK_LIBRARIES)
@@ -19,6 +20,7 @@ list(PREPEND grpc_link ${link_options} -Wl,--as-needed)
 list(REMOVE_ITEM grpc_link Threads::Threads)
 list(TRANSFORM grpc_link REPLACE "^([^-/].*)$" "-l\\1")
 string(REPLACE ";" " " grpc_link "${grpc_link}")
+string(REPLACE "${CMAKE_SYSROOT}/" "/" grpc_link "${grpc_link}")
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/drover-plugin-sdk.pc @ONLY CONTENT
 "prefix=\${pcfiledir}/../..
 Name: drover-plugin-sdk
@@ -44,6 +46,7 @@ set(CPACK_PACKAGE_CONTACT \"The drover authors\")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY \"Driver and device plugins for drover and Nomad, in C++20\")
 set(CPACK_PACKAGE_DESCRIPTION \"Libraries, headers, protocol files and a test host for authors of plugins.\")
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
+set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE @CPACK_DEBIAN_PACKAGE_ARCHITECTURE@)
 set(CPACK_DEBIAN_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS \"@depends@\")
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS \"libarchive-dev, libcurl4, libisal-dev, libyaml-dev\")  # for the optional components

@@ -33,6 +33,12 @@ if(DROVER_MOLD AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   add_link_options(-fuse-ld=mold)
 endif()
 
+# Servers of both architectures must compute the same state. By default, arm64 has an unsigned char and fuses
+# floating-point operations.
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL "aarch64")
+  add_compile_options(-fsigned-char -ffp-contract=off)
+endif()
+
 # What every C++ target of ours is compiled with. Generated code takes drover_flags_generated instead.
 add_library(drover_flags_generated INTERFACE)
 target_include_directories(drover_flags_generated INTERFACE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/lib)

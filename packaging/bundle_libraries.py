@@ -9,45 +9,52 @@ import subprocess
 import sys
 from pathlib import Path
 
+sys.dont_write_bytecode = True
+from elf_imports import elf_files, needed_libraries, output  # noqa: E402
+from glibc_fallback import add_fallback  # noqa: E402
+
 GLIBC = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread|resolv))\.so\.\d+")
-# The Debian package takes all other libraries from the system.
-BUNDLED_IN_DEB = re.compile(r"libcgroup\.so\.\d+")
+LOADED_AT_RUN_TIME = ["libcurl.so.4"]
 # One file of each header library or runtime that is compiled in, as a pattern for dpkg-query.
 COMPILED_IN = ["/usr/include/boost/version.hpp", "/usr/include/fmt/format.h", "/usr/include/nlohmann/json.hpp",
                "/usr/include/tl/expected.hpp", "/usr/include/toml++/toml.h", "/usr/lib/*-linux-*/libc.a"]
 COMMON_LICENCES = Path("/usr/share/common-licenses")
 
 
-def output(*command: str | Path) -> str:
-    return subprocess.check_output(command, text=True, env=dict(os.environ, LC_ALL="C"))
+def shared_libraries(prefix: Path, directory: Path) -> set[Path]:
+    """Returns the libraries in `directory`, other than glibc's, that the programs load directly or indirectly."""
+    pending = LOADED_AT_RUN_TIME + [name for program in elf_files(prefix) for name in needed_libraries(program)]
+    found: set[Path] = set()
+    while pending:
+        library = directory / pending.pop()
+        if library in found or GLIBC.fullmatch(library.name):
+            continue
+        if not library.exists():
+            sys.exit(f"cannot bundle {library}: it is not installed; run tools/setup and build again")
+        found.add(library)
+        pending += needed_libraries(library)
+    return found
 
 
-def shared_libraries(prefix: Path) -> set[Path]:
-    """Returns the libraries, other than glibc's, that the installed programs load directly or indirectly."""
-    curl = Path(output("cc", "-print-file-name=libcurl.so.4").strip())  # loaded at run time
-    listing = output("ldd", curl, prefix / "bin/drover", prefix / "libexec/drover/drover-confined",
-                     *(prefix / "lib/drover/plugins").iterdir())
-    if missing := re.search(r"(\S+) => not found", listing):
-        sys.exit(f"cannot bundle {missing[1]}: it is not installed; run tools/setup and build again")
-    linked = re.findall(r"(\S+) => (.+) \(0x", listing)
-    return {curl} | {Path(path) for name, path in linked if not GLIBC.fullmatch(name)}
+def dpkg_query(sysroot: Path, *arguments: str) -> str:
+    return output("dpkg-query", f"--admindir={sysroot}/var/lib/dpkg", *arguments)
 
 
-def owning_packages(files: list[Path]) -> set[str]:
+def owning_packages(sysroot: Path, files: list[Path]) -> set[str]:
     # dpkg may list a file of /usr/lib under /lib.
-    patterns = ["*" + str(file.resolve()).removeprefix("/usr") for file in files]
-    owners = re.findall(r"(?m)^(\S+?)(?:, \S+)*: /", output("dpkg-query", "--search", *patterns, *COMPILED_IN))
-    return set(owners)
+    patterns = ["*/" + str(file.resolve().relative_to(sysroot.resolve())).removeprefix("usr/") for file in files]
+    return set(re.findall(r"(?m)^(\S+?)(?:, \S+)*: /", dpkg_query(sysroot, "--search", *patterns, *COMPILED_IN)))
 
 
-def write_notices(packages: set[str], notices: Path) -> None:
-    """Copies each package's copyright file and the licence texts that it cites, and lists the source versions."""
+def write_notices(sysroot: Path, files: list[Path], notices: Path) -> None:
+    """Copies the copyright file of each file's package and the licences that it cites, and lists source versions."""
     (notices / COMMON_LICENCES.name).mkdir(parents=True, exist_ok=True)
-    rows = output("dpkg-query", "--show", "--showformat=${Package} ${source:Package} ${source:Version}\n", *packages)
+    rows = dpkg_query(sysroot, "--show", "--showformat=${Package} ${source:Package} ${source:Version}\n",
+                      *owning_packages(sysroot, files))
     sources = set()
     for package, source, version in map(str.split, rows.splitlines()):
         sources.add(f"{source}={version}\n")
-        text = Path("/usr/share/doc", package, "copyright").read_bytes()
+        text = Path(sysroot, "usr/share/doc", package, "copyright").read_bytes()
         (notices / f"{source}.txt").write_bytes(text)
         for licence in COMMON_LICENCES.iterdir():
             if bytes(licence) in text:
@@ -57,19 +64,21 @@ def write_notices(packages: set[str], notices: Path) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("format", choices=["deb", "archive", "sdk"])
+    parser.add_argument("product", choices=["drover", "sdk"])
+    parser.add_argument("sysroot", type=Path)
+    parser.add_argument("triplet", help="such as x86_64-linux-gnu")
     parser.add_argument("prefix", type=Path)
     parser.add_argument("static_libraries", type=Path, nargs="*")
     args = parser.parse_args()
     os.umask(0o022)
-    if args.format == "sdk":  # it has only static libraries
-        write_notices(owning_packages([]), args.prefix / "share/doc/libdrover-plugin-sdk-dev/notices")
+    if args.product == "sdk":  # it has only static libraries
+        write_notices(args.sysroot, [], args.prefix / "share/doc/libdrover-plugin-sdk-dev/notices")
         return
-    libraries = shared_libraries(args.prefix)
-    bundled = [path for path in libraries if args.format == "archive" or BUNDLED_IN_DEB.fullmatch(path.name)]
-    for library in bundled:
-        shutil.copyfile(library, args.prefix / "lib/drover" / library.name)
-    write_notices(owning_packages(bundled + args.static_libraries), args.prefix / "share/doc/drover/notices")
+    libraries = shared_libraries(args.prefix, args.sysroot / "usr/lib" / args.triplet)
+    for library in libraries:
+        copy = shutil.copyfile(library, args.prefix / "lib/drover" / library.name)
+        add_fallback(copy, copy.with_name("libdrover-glibc-compat.so"))
+    write_notices(args.sysroot, [*libraries, *args.static_libraries], args.prefix / "share/doc/drover/notices")
 
 
 if __name__ == "__main__":

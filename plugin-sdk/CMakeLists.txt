@@ -104,7 +104,8 @@ drover_fuzz(NAME sdk_lenient_parse INPUT_KIB 4096 SRCS wire/lenient_parse_fuzz.c
 drover_fuzz(NAME sdk_hclspec SRCS wire/hclspec_fuzz.cpp DEPS sdk_wire)
 
 # For authors: one archive of all that a plugin links, its headers, and find_package(DroverPluginSDK).
-set(parts drover_plugin-sdk drover_sdk_wire drover_sdk_process drover_cgroup drover_base drover_plugin_proto drover_fmt)
+set(parts drover_plugin-sdk drover_sdk_wire drover_sdk_process drover_cgroup drover_base drover_plugin_proto drover_fmt
+  drover_glibc_compat)
 set(bundle ${PROJECT_BINARY_DIR}/lib/libdrover_plugin_sdk.a)
 set(script "CREATE ${bundle}\n")
 foreach(part ${parts})

@@ -15,7 +15,7 @@ install(TARGETS drover-shim RUNTIME DESTINATION libexec/drover)
 # Linked with musl: before main, glibc asks the processor for all its features,
 # each question an exit to the hypervisor of a virtual machine, which cost more than all else in the start of a shim.
 # Only functions whose types are the same in both (the headers stay glibc's); what musl lacks does not link.
-set(musl /usr/lib/${CMAKE_SYSTEM_PROCESSOR}-linux-musl)
+set(musl ${CMAKE_SYSROOT}/usr/lib/${CMAKE_SYSTEM_PROCESSOR}-linux-musl)
 set(musl_libraries -nostdlib ${musl}/crt1.o ${musl}/crti.o ${musl}/libc.a gcc ${musl}/crtn.o)
 if(NOT EXISTS ${musl}/libc.a)
   message(STATUS "shim: ${musl}/libc.a not found (package musl-dev); using static glibc, which starts more slowly")

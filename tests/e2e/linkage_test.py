@@ -9,21 +9,20 @@ from require import BUILD
 PLUGINS = list(Path(BUILD, "lib/drover/plugins").iterdir())
 DROVER = Path(BUILD, "bin/drover")
 PROGRAMS = [DROVER, Path(BUILD, "libexec/drover/drover-confined"), *PLUGINS]
-SECURITY_UPDATED = {"libcares", "libcrypto", "libssl", "libz"}
-SAME_SONAME_ON_DEBIAN_12_AND_13 = SECURITY_UPDATED | {
-    "libarchive", "libatomic", "libcjose", "libcrypt", "libgcc_s", "libhwloc", "libisal", "libjemalloc", "libsqlite3",
-    "libstdc++", "libmnl", "libsnappy", "libxml2", "libyaml-0"}
+REPLACEABLE = {"libcares", "libcrypto", "libssl", "libz"}
+BUNDLED = REPLACEABLE | {
+    "libarchive", "libatomic", "libcgroup", "libcjose", "libcrypt", "libgcc_s", "libhwloc", "libisal", "libjemalloc",
+    "libsqlite3", "libstdc++", "libmnl", "libsnappy", "libxml2", "libyaml-0"}
 
 
 class Linkage(unittest.TestCase):
-    def test_every_library_is_portable_or_bundled(self) -> None:
+    def test_no_library_is_added_to_the_packages_by_accident(self) -> None:
         for program in PROGRAMS:
-            self.assertLessEqual(libraries_beyond_glibc(program) - SAME_SONAME_ON_DEBIAN_12_AND_13, {"libcgroup"},
-                                 program)
+            self.assertLessEqual(libraries_beyond_glibc(program), BUNDLED, program)
 
-    def test_network_libraries_come_from_the_system(self) -> None:
+    def test_network_libraries_are_shared(self) -> None:
         for program in (DROVER, *PLUGINS):
-            self.assertLessEqual(SECURITY_UPDATED, libraries_beyond_glibc(program), program)
+            self.assertLessEqual(REPLACEABLE, libraries_beyond_glibc(program), program)
 
     def test_only_the_installation_is_searched_for_bundled_libraries(self) -> None:
         for program in PROGRAMS:
