@@ -47,13 +47,17 @@ def uml_command(image: Path, disk: Path, tap: str, mac: str, parameters: list[st
 
 def qemu_command(image: Path, disk: Path, tap: str, mac: str, parameters: list[str]) -> list[str]:
     """Returns a command for qemu with Debian's kernel and two CPUs, each in its own NUMA node."""
-    parameters = ["root=/dev/nvme0n1", "rootwait", "console=ttyS0", "panic=-1", "no_timer_check", "mitigations=off",
+    with open(image / "vmlinuz", "rb") as kernel:
+        arm64 = kernel.read(60).endswith(b"ARM\x64")
+    emulator, board, cpu, console = (("qemu-system-aarch64", "virt", "neoverse-n1", "console=ttyAMA0") if arm64 else
+                                     ("qemu-system-x86_64", "pc", "qemu64,+rdrand", "console=ttyS0"))
+    parameters = ["root=/dev/nvme0n1", "rootwait", console, "panic=-1", "no_timer_check", "mitigations=off",
                   "cryptomgr.notests", "norandmaps",  # with fixed addresses, qemu can reuse the code that it translated
                   *parameters]
     # With a thread for each CPU, one can run a stale breakpoint after the kernel has patched itself, which panics it.
-    command = [require_program("qemu-system-x86_64"), "-accel", "tcg,thread=single",
+    command = [require_program(emulator), "-machine", board, "-accel", "tcg,thread=single",
                "-smp", "2,sockets=2", "-m", str(MEMORY_MB),
-               "-cpu", "qemu64,+rdrand", "-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio",
+               "-cpu", cpu, "-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio",
                "-kernel", str(image / "vmlinuz"), "-append", " ".join(parameters),
                # NVMe is built into the kernel, and virtio-blk is not.
                "-drive", f"id=disk,file={disk},format=raw,if=none,cache=unsafe", "-device", "nvme,drive=disk,serial=0",

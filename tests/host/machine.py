@@ -34,12 +34,12 @@ class Machine:
     """`with Machine() as machine:` boots a fresh copy of the image, and prints its logs if the block fails.
 
     It runs under user-mode Linux where that works. Pass `qemu` for the features that only Debian's ordinary kernel has
-    (see hypervisors.py).
+    (see hypervisors.py), and with the directory of another system's image.
     """
 
-    def __init__(self, image: Image = BASE, qemu: bool = False) -> None:
+    def __init__(self, image: Image | Path = BASE, qemu: bool = False) -> None:
         require(os.geteuid() == 0, "needs root")
-        self._image = image.directory
+        self._image = image if isinstance(image, Path) else image.directory
         require(self._image.exists(), f"the machine's image is not built (run tests/prepare.py {image.name})")
         self.qemu = qemu or not uml_works(self._image)
         number = next(_numbers)
@@ -151,6 +151,10 @@ class Machine:
             subprocess.run(self.command(f"mkdir -p {target}; tar -C {target} -b 512 --no-same-owner -x"),
                            stdin=archive.stdout, check=True)
         assert archive.returncode == 0, f"cannot read {names} in {source}"
+
+    def forward_loopback(self, address: str) -> None:
+        """Makes the test's "127.0.0.1:PORT" reachable at the same address in the machine, until it stops."""
+        subprocess.run(self._ssh("-O", "forward", "-R", f"{address}:{address}"), check=True)
 
     def console(self) -> str:
         """Returns the console's output since the last boot."""

@@ -1,9 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests a build's archive, Debian package and plugin SDK on minimal Debian systems.
-
-The base systems come from the host's Debian mirror and are kept in build/distributions.
-"""
+"""Tests the files that tools/release wrote: in minimal root file systems, and in emulated machines."""
 import argparse
 import os
 import re
@@ -14,91 +11,91 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "support"))
-from debian_mirror import debian_mirror  # noqa: E402
-from require import require, require_program  # noqa: E402
+from boot_image import make_boot_image  # noqa: E402
+from require import require  # noqa: E402
+from root_systems import ARM64, CACHE, ENTER_ROOT, RHEL9, base_system, put  # noqa: E402
 from steps import SOURCE, announce, launch, run  # noqa: E402
 
-CACHE = SOURCE / "build/distributions"
-SUITES = ["bookworm", "trixie"]
+SYSTEMS = ["bookworm", "trixie", RHEL9, ARM64]
+DIST, DIST_ARM64 = SOURCE / "build/dist", SOURCE / "build/dist-arm64"
+PLUGIN = SOURCE / "build/release/example-plugins/drover-driver-script"
 # Paths inside a root file system.
 ARCHIVE_PREFIX = "opt/any place"
 PLUGIN_DIR = "opt/plugins"
-PACKAGE = "drover.deb"
+PACKAGE, RPM = "drover.deb", "drover.rpm"
 
 
-def base_system(suite: str) -> Path:
-    base = CACHE / suite
-    if not base.exists():
-        announce(f"bootstrapping {suite}")
-        with tempfile.TemporaryDirectory(dir=CACHE) as staging:
-            root = Path(staging, "root")
-            # debootstrap mounts /proc and /sys under `root`. A private mount namespace keeps the removal of the staging
-            # directory from descending into those mounts.
-            run("unshare", "--mount", "--propagation", "private", require_program("debootstrap"),
-                "--variant=minbase", suite, root, debian_mirror())
-            root.rename(base)
-    return base
+def check(name: str, script: str, *arguments: str | Path) -> None:
+    if code := launch(name, HERE / script, *arguments):
+        sys.exit(code)
 
 
-def install(package: Path, root: Path) -> None:
+def root_with_archive(system: str, scratch: Path) -> Path:
+    """Returns a copy of the system with the unpacked archive, the SDK's example plugin and the package files."""
+    root = scratch / "root"
+    run("cp", "--archive", base_system(system), root)
+    run("install", "--directory", root / ARCHIVE_PREFIX, root / PLUGIN_DIR)
+    run("tar", "-C", root / ARCHIVE_PREFIX, "--strip-components=1", "-xf", *DIST.glob("drover-*.tar.gz"))
+    run("cp", *DIST.glob("drover_*.deb"), root / PACKAGE)
+    run("cp", *DIST.glob("drover-*.rpm"), root / RPM)
+    shutil.copy(PLUGIN, root / PLUGIN_DIR)
+    return root
+
+
+def test_debian(suite: str, scratch: Path) -> None:
+    root = root_with_archive(suite, scratch)
+    # The archive comes first, while the root has none of the package's dependencies.
+    check(f"archive_{suite}", "installed_test.py", root, "Archive")
+    announce(f"installing the package on {suite}")
     for name in ("etc/hosts", "etc/resolv.conf"):
-        # Remove the file first: if it is a symbolic link, the copy would follow it into the host's file system.
-        (root / name).unlink(missing_ok=True)
-        shutil.copy(Path("/", name), root / name)
-    shutil.copy(package, root / PACKAGE)
-    apt = (str(HERE / "enter-root"), str(root), "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "--quiet")
+        put(root / name, Path("/", name).read_text())
+    apt = (str(ENTER_ROOT), str(root), "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "--quiet")
     run(*apt, "update", "--error-on=any")
     run(*apt, "install", "--yes", "--no-install-recommends", f"/{PACKAGE}")
+    check(f"package_{suite}", "installed_test.py", root, "Package", "Upgrade")
 
 
-def newest(build: Path, pattern: str) -> Path:
-    files = list(build.glob(pattern))
-    if not files:
-        sys.exit(f"found no {pattern} in {build}: build the targets package and archive")
-    return max(files, key=os.path.getmtime)
+def test_rhel9(scratch: Path) -> None:
+    root = root_with_archive(RHEL9, scratch)
+    check("archive_rhel9", "installed_test.py", root, "ArchiveOnRhel")
+    run(ENTER_ROOT, root, "dpkg", "--install", f"/{PACKAGE}")
+    check("package_rhel9", "installed_test.py", root, "Package")
+    run(ENTER_ROOT, root, "sh", "-ec", "dpkg --purge drover; userdel drover")
+    run(ENTER_ROOT, root, "rpm", "--install", "--nodeps", f"/{RPM}")  # rpm does not know what dpkg installed
+    check("rpm_rhel9", "installed_test.py", root, "Rpm")
+    make_boot_image(base_system(RHEL9), DIST, scratch / RHEL9)
+    check("old_systemd", "booted_test.py", scratch, "OldSystemd")
 
 
-def build_plugin(build: Path, work: Path) -> Path:
-    announce("building a plugin with the SDK")
-    run("cmake", "--install", build, "--component", "plugin-sdk", "--prefix", work / "sdk")
-    run("cmake", "-S", SOURCE / "examples/plugins", "-B", work, "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={work}/sdk")
-    run("cmake", "--build", work, "--target", "drover-driver-script")
-    return work / "drover-driver-script"
+def test_arm64(scratch: Path) -> None:
+    make_boot_image(base_system(RHEL9), DIST, scratch / RHEL9)
+    make_boot_image(base_system(ARM64), DIST_ARM64, scratch / ARM64)
+    check("arm64_client", "booted_test.py", scratch, "Arm64Client")
 
 
-def test_suite(suite: str, archive: Path, package: Path, plugin: Path) -> int:
-    with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
-        root = Path(scratch, "root")
-        run("cp", "--archive", base_system(suite), root)
-        # The archive comes first, while the root has none of the package's dependencies.
-        run("install", "--directory", root / ARCHIVE_PREFIX, root / PLUGIN_DIR)
-        run("tar", "-C", root / ARCHIVE_PREFIX, "--strip-components=1", "-xf", archive)
-        shutil.copy(plugin, root / PLUGIN_DIR)
-        if code := launch(f"archive_{suite}", HERE / "installed_test.py", root, "Archive"):
-            return code
-        announce(f"installing {package.name} on {suite}")
-        install(package, root)
-        return launch(f"package_{suite}", HERE / "installed_test.py", root, "Package", "Upgrade")
-
-
-def main() -> int:
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("build", type=Path, metavar="BUILD_DIR")
-    parser.add_argument("suites", nargs="*", default=SUITES, metavar="SUITE", help=f"default: {' '.join(SUITES)}")
-    args = parser.parse_args()
-    archive, package = newest(args.build, "drover-*.tar.gz"), newest(args.build, "drover_*.deb")
-    for suite in args.suites:
-        if not re.fullmatch(r"[a-z]+", suite):
-            parser.error(f"found {suite!r}, expected the name of a Debian suite, such as {SUITES[0]}")
+    parser.add_argument("systems", nargs="*", default=SYSTEMS, metavar="SYSTEM", help=f"default: {' '.join(SYSTEMS)}")
+    systems = parser.parse_args().systems
+    for system in systems:
+        if system not in SYSTEMS and not re.fullmatch(r"[a-z]+", system):
+            parser.error(f"found {system!r}, expected {RHEL9}, {ARM64} or a Debian suite, such as {SYSTEMS[0]}")
+    if not DIST.exists():
+        sys.exit(f"found no {DIST}: run tools/release")
+    if ARM64 in systems and not DIST_ARM64.exists():
+        sys.exit(f"found no {DIST_ARM64}: run tools/release arm64")
     require(os.geteuid() == 0, "needs root")
+    os.umask(0o022)
     CACHE.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=CACHE) as work:
-        plugin = build_plugin(args.build, Path(work))
-        for suite in args.suites:
-            if code := test_suite(suite, archive, package, plugin):
-                return code
-    return 0
+    for system in systems:
+        with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
+            if system == RHEL9:
+                test_rhel9(Path(scratch))
+            elif system == ARM64:
+                test_arm64(Path(scratch))
+            else:
+                test_debian(system, Path(scratch))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

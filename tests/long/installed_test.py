@@ -16,13 +16,15 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from distributions import ARCHIVE_PREFIX, PACKAGE, PLUGIN_DIR
+from distributions import ARCHIVE_PREFIX, PACKAGE, PLUGIN_DIR, RPM
 from drover import Agent, job, task, wait_for
+from image_builder import busybox_image, file
+from image_registry import ImageRegistry
 from linkage import GLIBC
 from releases import RELEASES
+from root_systems import DEBIAN_CA_BUNDLE, ENTER_ROOT, RHEL_CA_BUNDLE
 from steps import SOURCE
 
-HERE = Path(__file__).resolve().parent
 CONFIG = "etc/drover.d/agent.hcl"
 
 
@@ -30,7 +32,7 @@ class InRoot(unittest.TestCase):
     root: Path
 
     def inside(self, *command: str | Path, code: int = 0) -> str:
-        done = subprocess.run([HERE / "enter-root", self.root, *command], stdin=subprocess.DEVNULL,
+        done = subprocess.run([ENTER_ROOT, self.root, *command], stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         self.assertEqual(done.returncode, code, done.stdout)
         return done.stdout
@@ -41,13 +43,12 @@ class InRoot(unittest.TestCase):
 
 
 class Installation(InRoot):
-    """The tests that the package and the archive share."""
+    """The tests that the packages and the archive share."""
     prefix: str
-    bundled_sources: set[str]
 
     def output_of(self, spec: dict[str, Any], config: str = "") -> str:
         """Runs a task to completion under a new agent, and returns its standard output."""
-        agent = Agent(config, host=SimpleNamespace(address="127.0.0.1", enter=[HERE / "enter-root", self.root]))
+        agent = Agent(config, host=SimpleNamespace(address="127.0.0.1", enter=[ENTER_ROOT, self.root]))
         agent.program = f"/{self.prefix}/bin/drover"
         self.addCleanup(agent.destroy)
         try:
@@ -78,6 +79,18 @@ class Installation(InRoot):
         return {name for name, path in re.findall(r"(\S+) => (.+) \(0x", listing)
                 if os.path.dirname(os.path.normpath(path)) != f"/{self.prefix}/lib/drover"}
 
+    def test_only_glibc_comes_from_the_host(self) -> None:
+        libraries = self.host_libraries()
+        self.assertIn("libc.so.6", libraries)
+        self.assertEqual([name for name in libraries if not GLIBC.fullmatch(name)], [])
+
+    def test_the_init_and_the_slurm_commands_are_included(self) -> None:
+        libexec = f"/{self.prefix}/libexec/drover"
+        self.inside("test", "-x", f"{libexec}/drover-init")
+        for command in ("sacct", "sacctmgr", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun"):
+            self.assertEqual(self.inside("realpath", f"{libexec}/slurm/{command}"), f"/{self.prefix}/bin/drover\n")
+        self.assertIn("sbatch", self.inside(f"{libexec}/slurm/sbatch", "--help"))
+
     def test_a_raw_exec_job_completes(self) -> None:
         self.check_driver("raw_exec")
 
@@ -101,8 +114,8 @@ class Installation(InRoot):
             self.assertTrue((share / name).is_file(), name)
         notices = share / "doc/drover/notices"
         sources = {line.partition("=")[0] for line in (notices / "SOURCES").read_text().splitlines()}
-        self.assertLessEqual({"abseil", "fmtlib", "glibc", "grpc", "musl", "protobuf", "re2", *self.bundled_sources},
-                             sources)
+        self.assertLessEqual({"abseil", "fmtlib", "glibc", "grpc", "musl", "protobuf", "re2", "c-ares", "curl", "icu",
+                              "libarchive", "libcgroup", "libxcrypt", "nettle", "openssl", "zlib"}, sources)
         for source in sources:
             self.assertIn(b"copyright", (notices / f"{source}.txt").read_bytes().lower())
         self.assertIn("== preact ", (notices / "web-ui.txt").read_text())
@@ -111,12 +124,6 @@ class Installation(InRoot):
 
 class Archive(Installation):
     prefix = ARCHIVE_PREFIX
-    bundled_sources = {"c-ares", "icu", "libcgroup", "nettle", "openssl", "zlib"}
-
-    def test_only_glibc_comes_from_the_host(self) -> None:
-        libraries = self.host_libraries()
-        self.assertIn("libc.so.6", libraries)
-        self.assertEqual([name for name in libraries if not GLIBC.fullmatch(name)], [])
 
     def test_a_plugin_built_with_the_sdk_runs_a_task(self) -> None:
         spec = task(driver="script", Config={"script": "echo portable"})
@@ -124,15 +131,45 @@ class Archive(Installation):
         self.assertEqual(self.output_of(spec, config), "portable\n")
 
 
-class Package(Installation):
-    prefix = "usr"
-    bundled_sources = {"libcgroup"}
+class WithDependencies(Installation):
+    """Adds the tests that need runc and the system's CAs."""
+
+    def is_rhel(self) -> bool:
+        return (self.root / RHEL_CA_BUNDLE).exists()
 
     def test_an_exec_job_completes(self) -> None:
         self.check_driver("exec")
 
-    def test_network_libraries_come_from_the_system(self) -> None:
-        self.assertLessEqual({"libcares.so.2", "libcrypto.so.3", "libssl.so.3", "libz.so.1"}, self.host_libraries())
+    def test_an_oci_job_pulls_over_https_with_the_systems_cas(self) -> None:
+        registry = self.enterContext(ImageRegistry(password=False))
+        with open(self.root / (RHEL_CA_BUNDLE if self.is_rhel() else DEBIAN_CA_BUNDLE), "a") as bundle:
+            bundle.write(Path(registry.cert).read_text())
+        image = registry.push("app:1", busybox_image().extend(file("message", "pulled"), Cmd=["cat", "/message"]))
+        self.assertEqual(self.output_of(task(driver="oci", Config={"image": image})), "pulled")
+
+    def test_doctor_names_the_systems_package_manager(self) -> None:
+        config = self.scratch() / "agent.hcl"
+        config.write_text(f'data_dir = "{config.parent}/data"\nbind_addr = "127.0.0.1"\n'
+                          'client { options = { "driver.allowlist" = "exec" } }\n'
+                          'plugin "exec" {\nconfig { runtime = "no-runc" }\n}\n')
+        self.assertIn(f"`{'dnf' if self.is_rhel() else 'apt'} install runc`",
+                      self.inside(f"/{self.prefix}/bin/drover", "doctor", "-config", config, code=1))
+
+
+class ArchiveOnRhel(Archive, WithDependencies):
+    def test_the_c_library_is_rhel_9s(self) -> None:
+        self.assertEqual(self.inside("getconf", "GNU_LIBC_VERSION"), "glibc 2.34\n")
+
+    def test_exceptions_and_random_numbers_work_in_the_bundled_libraries(self) -> None:
+        source = Path(SOURCE, "tests/portability/glibc_user.cpp")
+        program = self.scratch() / "program"
+        subprocess.run(["g++", source, "-o", program], check=True)
+        self.inside("env", f"LD_LIBRARY_PATH=/{self.prefix}/lib/drover", program)
+        self.inside("env", "LD_BIND_NOW=1", "LD_PRELOAD=libcurl.so.4", f"/{self.prefix}/bin/drover", "version")
+
+
+class Package(WithDependencies):
+    prefix = "usr"
 
     def test_a_fresh_installation_starts_no_cluster(self) -> None:
         self.assertEqual(list(self.root.glob("etc/systemd/**/drover.service")), [])
@@ -143,7 +180,7 @@ class Package(Installation):
         (self.root / "server.hcl").write_text(f"advertise {{\n{advertise}\n}}\n")
         self.inside("install", "--directory", "--owner=drover", "/var/lib/drover")
         server = self.enterContext(subprocess.Popen([
-            HERE / "enter-root", self.root, "setpriv", "--reuid=drover", "--regid=drover", "--clear-groups",
+            ENTER_ROOT, self.root, "setpriv", "--reuid=drover", "--regid=drover", "--clear-groups",
             "drover", "agent", "-server", "-bootstrap-expect=1", "-config=/etc/drover.d", "-config=/server.hcl"]))
         self.addCleanup(server.kill)
         wait_for("a leader", lambda: "leader" in self.inside("sh", "-c", "drover operator raft list-peers 2>&- || :"))
@@ -153,6 +190,18 @@ class Package(Installation):
 
     def test_the_container_configuration_is_valid(self) -> None:
         self.inside("drover", "config", "validate", "/usr/share/drover/container.hcl")
+
+
+class Rpm(Package):
+    def test_its_dependencies_name_no_library_but_glibc(self) -> None:
+        required = self.inside("rpm", "--query", "--package", "--requires", f"/{RPM}").splitlines()
+        self.assertEqual({name for name in required if not name.startswith("rpmlib(")},
+                         {"/bin/sh", "ca-certificates", "coreutils", "findutils", "glibc >= 2.34", "iptables", "runc",
+                          "shadow-utils", "tzdata"})
+        self.assertNotIn(".so", self.inside("rpm", "--query", "--provides", "drover"))
+
+    def test_the_installed_files_are_intact(self) -> None:
+        self.inside("rpm", "--verify", "--nodeps", "drover")
 
 
 class Upgrade(InRoot):
@@ -195,8 +244,10 @@ class Upgrade(InRoot):
         (self.root / CONFIG).with_name("cluster.hcl").touch()
         self.inside("dpkg", "--remove", "drover")
         self.assertTrue((self.root / CONFIG).exists())
+        self.assertIn("drover-purge.libs/libcrypto", self.inside("ldd", "/usr/libexec/drover-purge"))
         self.check_install_keeps_configuration()
         self.inside("dpkg", "--purge", "drover")
+        self.assertEqual(list(self.root.glob("usr/lib*/drover*")), [])
         self.assertFalse((self.root / CONFIG).parent.exists())
 
     def test_a_deleted_configuration_stays_deleted(self) -> None:

@@ -18,8 +18,8 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "support"))
-from distributions import CACHE, base_system  # noqa: E402
 from require import require  # noqa: E402
+from root_systems import CACHE, base_system  # noqa: E402
 from steps import SOURCE, announce, run  # noqa: E402
 
 LOCAL_CERTIFICATES = "usr/local/share/ca-certificates"
