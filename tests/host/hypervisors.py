@@ -9,6 +9,7 @@ from pathlib import Path
 from require import require_program
 
 MEMORY_MB = 3072
+X86_CPU = "qemu64,+rdrand,+popcnt,+ssse3,+sse4.1,+sse4.2"  # RHEL 9's C library needs x86-64-v2
 # User-mode Linux needs Debian 13's C library, hence the chroot. It keeps the machine's memory in a file in TMPDIR.
 _ENTER_UML = """
 cd "$0"
@@ -50,7 +51,7 @@ def qemu_command(image: Path, disk: Path, tap: str, mac: str, parameters: list[s
     with open(image / "vmlinuz", "rb") as kernel:
         arm64 = kernel.read(60).endswith(b"ARM\x64")
     emulator, board, cpu, console = (("qemu-system-aarch64", "virt", "neoverse-n1", "console=ttyAMA0") if arm64 else
-                                     ("qemu-system-x86_64", "pc", "qemu64,+rdrand", "console=ttyS0"))
+                                     ("qemu-system-x86_64", "pc", X86_CPU, "console=ttyS0"))
     parameters = ["root=/dev/nvme0n1", "rootwait", console, "panic=-1", "no_timer_check", "mitigations=off",
                   "cryptomgr.notests", "norandmaps",  # with fixed addresses, qemu can reuse the code that it translated
                   *parameters]

@@ -45,6 +45,7 @@ def replace_glibc(root: Path, micromamba: str) -> None:
         shutil.copy(library, root / "lib64")
     put(root / "etc/ld.so.conf.d/lib64.conf", "/lib64\n")
     run("chroot", root, "/sbin/ldconfig")
+    run("sed", "-i", "s/= 127/= 1/", root / "usr/bin/ldd")  # it expects the old loader's exit code
     status = root / "var/lib/dpkg/status"
     put(status, re.sub(r"(Package: libc6\n(?:.+\n)*?Version: ).*", r"\g<1>2.34", status.read_text()))
 
