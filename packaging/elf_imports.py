@@ -47,7 +47,8 @@ def version_numbers(version: str) -> list[int]:
 
 
 def is_portable(version: str) -> bool:
-    return [] < version_numbers(version) <= version_numbers(OLDEST_GLIBC)
+    numbers = version_numbers(version)
+    return bool(numbers) and numbers <= version_numbers(OLDEST_GLIBC)
 
 
 def unportable_imports(file: Path) -> dict[str, list[str]]:

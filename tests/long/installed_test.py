@@ -23,6 +23,7 @@ from image_registry import ImageRegistry
 from linkage import GLIBC
 from releases import RELEASES
 from root_systems import DEBIAN_CA_BUNDLE, ENTER_ROOT, RHEL_CA_BUNDLE
+from runtime_probe import build_runtime_probe
 from steps import SOURCE
 
 CONFIG = "etc/drover.d/agent.hcl"
@@ -161,9 +162,7 @@ class ArchiveOnRhel(Archive, WithDependencies):
         self.assertEqual(self.inside("getconf", "GNU_LIBC_VERSION"), "glibc 2.34\n")
 
     def test_exceptions_and_random_numbers_work_in_the_bundled_libraries(self) -> None:
-        source = Path(SOURCE, "tests/portability/glibc_user.cpp")
-        program = self.scratch() / "program"
-        subprocess.run(["g++", source, "-o", program], check=True)
+        program = build_runtime_probe(self.scratch())
         self.inside("env", f"LD_LIBRARY_PATH=/{self.prefix}/lib/drover", program)
         self.inside("env", "LD_BIND_NOW=1", "LD_PRELOAD=libcurl.so.4", f"/{self.prefix}/bin/drover", "version")
 

@@ -6,8 +6,7 @@ import unittest
 from pathlib import Path
 
 from require import BUILD, SOURCE
-
-PROGRAM = Path(__file__).with_name("glibc_user.cpp")
+from runtime_probe import build_runtime_probe
 
 
 class GlibcVersion(unittest.TestCase):
@@ -15,9 +14,7 @@ class GlibcVersion(unittest.TestCase):
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
     def link_and_run(self, *options: str) -> None:
-        subprocess.run(["g++", PROGRAM, "-static-libgcc", "-static-libstdc++", *options, "-o", self.dir / "program"],
-                       check=True)
-        subprocess.run([self.dir / "program"], check=True)
+        subprocess.run([build_runtime_probe(self.dir, "-static-libgcc", "-static-libstdc++", *options)], check=True)
 
     def tool(self, action: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run([Path(SOURCE, "packaging/glibc_version.py"), action, self.dir], capture_output=True,
@@ -31,8 +28,8 @@ class GlibcVersion(unittest.TestCase):
         self.assertIn("program needs GLIBC_2.36: arc4random", done.stderr)
         self.assertGreaterEqual(self.tool("print").stdout, "2.36")
 
-    def test_the_sdk_supplies_unwinding_and_random_numbers(self) -> None:
-        self.link_and_run("-Wl,--undefined=drover_glibc_compat", f"{BUILD}/lib/libdrover_plugin_sdk.a")
+    def test_the_fallback_supplies_unwinding_and_random_numbers(self) -> None:
+        self.link_and_run("-Wl,--undefined=drover_glibc_compat", f"{BUILD}/libdrover_glibc_compat.a")
         self.assertNotRegex(self.tool("check").stderr, "_dl_find_object|arc4random")
 
     def test_a_tree_without_programs_fails_the_check(self) -> None:
