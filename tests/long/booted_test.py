@@ -15,10 +15,16 @@ from machine import Machine, wait
 from root_systems import ARM64, CACHE, DEBIAN_CA_BUNDLE, RHEL9, RHEL_CA_BUNDLE
 
 COUNTER = "trap 'echo stopped; exit' USR1; uname -m; i=0; while :; do echo $i; i=$((i + 1)); sleep 2; done"
-TASK_PIDS = "pgrep -f 'uname [-]m' -P $(pgrep -d, drover-shim)"
 AGENT_PID = "systemctl show -p MainPID --value drover"
 # An emulated agent can take longer to restart than the default allows.
 PATIENT_SERVER = 'server { heartbeat_grace = "10m" }'
+
+
+class EmulatedCluster(Cluster):
+    """Retries commands, because an emulated server on a busy host can miss the CLI's timeouts."""
+
+    def cli(self, *args: str, stdin: str = "") -> str:
+        return str(wait(" ".join(args[:2]), lambda: [Cluster.cli(self, *args, stdin=stdin)])[0])
 
 
 class Booted(unittest.TestCase):
@@ -29,7 +35,7 @@ class Booted(unittest.TestCase):
         with Machine(self.images / RHEL9, qemu=True) as machine:
             machine.run("rpm --install --nodeps drover-*.rpm")
             machine.write("/etc/drover.d/patient.hcl", PATIENT_SERVER)
-            self.cluster = Cluster(machine)
+            self.cluster = EmulatedCluster(machine)
             yield machine
 
     def start_tasks(self, machine: Machine, ca_bundle: str, images: list[Image]) -> None:
@@ -44,8 +50,13 @@ class Booted(unittest.TestCase):
             jobs[1]["TaskGroups"][0]["Tasks"][0]["Config"]["image"] = f"{registry.host}/counter:1"
             self.allocs = [self.cluster.run_job(spec) for spec in jobs]
         self.assert_output_continues()
-        self.pids = machine.run(TASK_PIDS)
-        self.assertEqual(len(self.pids.split()), 2)
+        self.pids = self.task_pids()
+        self.assertEqual(len(self.pids), 2)
+
+    def task_pids(self) -> set[str]:
+        """Returns the tasks' shells, without the copies that they fork."""
+        parents = dict(re.findall(r"(\d+) +(\d+) /bin/sh -c trap", self.machine.run("ps -e -o pid,ppid,args")))
+        return {pid for pid, parent in parents.items() if parent not in parents}
 
     def assert_output_continues(self) -> None:
         for alloc in self.allocs:
@@ -60,10 +71,10 @@ class Booted(unittest.TestCase):
         self.machine.run(command)
         wait("a new agent", lambda: self.machine.run(AGENT_PID) not in ("0", old))
         for alloc in self.allocs:
-            wait("the recovered task", lambda: self.cluster.cli("alloc", "exec", "-i=false", alloc, "/bin/uname"))
+            self.assertEqual(self.cluster.cli("alloc", "exec", "-i=false", alloc, "/bin/uname"), "Linux\n")
             self.assertEqual(self.cluster.task_state(alloc)["Restarts"], 0)
         self.assert_output_continues()
-        self.assertEqual(self.machine.run(TASK_PIDS), self.pids)
+        self.assertEqual(self.task_pids(), self.pids)
 
 
 class OldSystemd(Booted):
@@ -71,7 +82,7 @@ class OldSystemd(Booted):
         with self.x86_cluster() as machine:
             self.assertRegex(machine.run("journalctl -u drover-tasks"), "Unknown key.*ExitType")
             self.start_tasks(machine, RHEL_CA_BUNDLE, [busybox_image()])
-            for pid in self.pids.split():
+            for pid in self.pids:
                 self.assertIn("/drover-tasks.service/", machine.run(f"cat /proc/{pid}/cgroup"))
             machine.run("systemctl kill --kill-who=main --signal=KILL drover-tasks")
             machine.wait_until("systemctl show -p MainPID drover-tasks | grep -x MainPID=0")
@@ -91,7 +102,7 @@ class Arm64Client(Booted):
         image = Image([*busybox_image().layers, layer(busybox)], busybox_image().config, "arm64")
         with self.x86_cluster(), Machine(self.images / ARM64, qemu=True) as machine:
             machine.run("dpkg --install drover_*_arm64.deb")
-            machine.run(re.findall(r"drover cluster join .*", self.cluster.init_output)[-1])
+            machine.wait_until(re.findall(r"drover cluster join .*", self.cluster.init_output)[-1])
             self.start_tasks(machine, DEBIAN_CA_BUNDLE, [busybox_image(), image])
             nodes = [self.cluster.get(f"/v1/node/{node['ID']}") for node in self.cluster.get("/v1/nodes")]
             self.assertCountEqual([node["Attributes"]["cpu.arch"] for node in nodes], ["amd64", "arm64"])
