@@ -50,6 +50,7 @@ static int search_object(struct dl_phdr_info* object, size_t size, void* data) {
 __attribute__((weak)) int _dl_find_object(void* address, struct dl_find_object* result) {
     struct Search search = {.address = (uintptr_t)address};
     if (!dl_iterate_phdr(search_object, &search)) return -1;
+    // NOLINTNEXTLINE(performance-no-int-to-ptr): the loader reports addresses as integers
     *result = (struct dl_find_object){.dlfo_eh_frame = (void*)search.eh_frame};
     return 0;
 }
