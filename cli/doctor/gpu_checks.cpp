@@ -27,7 +27,7 @@ Status copy_gpu_probe(const fs::path& dir) {
     const auto probe =
         fs::read_symlink("/proc/self/exe", error).parent_path().parent_path() / "libexec/drover/drover-probe";
     const std::vector<std::string> as_ldd{"LD_TRACE_LOADED_OBJECTS=1",
-                                          "LD_PRELOAD=libdl.so.2 libpthread.so.0 librt.so.1"};
+                                          "LD_PRELOAD=libdl.so.2 libpthread.so.0 librt.so.1 libstdc++.so.6"};
     DROVER_TRY(const auto listed, run_command({probe}, {.timeout_ns = kMinute, .environment = &as_ldd}));
     std::vector<fs::path> files{probe};
     for (const auto& line : split(listed.output, '\n'))  // "NAME => PATH (ADDRESS)"
