@@ -17,13 +17,13 @@ constexpr size_t kPathDepthMax = 256;
 constexpr size_t kDerivedKindBytesMax = 128;
 constexpr uint64_t kUnpackMemoryBytes = 1u << 30;
 
-constexpr size_t kParallelDownloadsMax = 3;  // per pull
+constexpr size_t kParallelDownloadsMax = 3;     // per pull
 constexpr unsigned kParallelUnpackersMax = 16;  // likewise
-constexpr size_t kManifestRequestsMax = 8;   // an image's manifest and the indexes above it
-constexpr int kManifestAttemptsMax = 5;      // about three seconds
-constexpr int kBlobAttemptsMax = 15;         // in a row without progress: about a minute
-constexpr int kSourceRetriesMax = 2;         // before a blob is requested from the next source
-constexpr int kDamagedAttemptsMax = 3;       // downloads that do not match their digests, per pull
+constexpr size_t kManifestRequestsMax = 8;      // an image's manifest and the indexes above it
+constexpr int kManifestAttemptsMax = 5;         // about three seconds
+constexpr int kBlobAttemptsMax = 15;            // in a row without progress: about a minute
+constexpr int kSourceRetriesMax = 2;            // before a blob is requested from the next source
+constexpr int kDamagedAttemptsMax = 3;          // downloads that do not match their digests, per pull
 constexpr int64_t kRefreshRetryAfterMaxNs = 5 * kSecond;  // the task can start from the cache instead
 constexpr int64_t kRefreshTimeoutNs = 15 * kSecond;       // likewise, until the manifest has arrived
 

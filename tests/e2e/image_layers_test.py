@@ -49,7 +49,7 @@ def random_layer(chance: random.Random) -> bytes:
 
 def unpack(mode: str, scratch: Path, source: Path, lower: list[Path]) -> bool:
     scratch.mkdir(exist_ok=True)
-    command = ["sh", "-c", 'exec "$@" 3<"$0"', source, PLUGIN, "unpack", mode, scratch, *lower]
+    command: list[str | Path] = ["sh", "-c", 'exec "$@" 3<"$0"', source, PLUGIN, "unpack", mode, scratch, *lower]
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
 

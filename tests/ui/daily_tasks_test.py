@@ -141,9 +141,9 @@ class DailyTasks(AclPageTest):
         page.wait_gone("Retry")
 
     def test_run_usage(self) -> None:
-        self.register(job("measured", [shell("echo ready; sleep 600") | {"Init": {}}], "batch"))
-        self.agent.wait_status("measured", "running")
-        self.agent.put("/v1/run/measured", {"Action": "cancel"})
+        self.register(job("measured", [shell("sleep 600") | {"Init": {}}], "batch"))
+        wait_for("its start", lambda: self.api("GET", "/v1/job/measured/summary")["Summary"]["g"]["Running"])
+        self.api("PUT", "/v1/run/measured", {"Action": "cancel"})
         self.visit("/ui/jobs/measured@default").see("Number", "Stopped by", "Peak memory", "CPU time")
 
     def test_action_by_keyboard(self) -> None:
