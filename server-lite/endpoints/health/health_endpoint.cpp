@@ -20,7 +20,7 @@ namespace {
 // ten times as long as it took, so scans use less than a tenth of a core however many dashboards are open.
 class JobProblemCache {
  public:
-    std::shared_ptr<const ProblemVector> get(const Replica& replica, int64_t extra_reuse_ns = 0) {
+    std::shared_ptr<const JobProblems> get(const Replica& replica, int64_t extra_reuse_ns = 0) {
         constexpr int64_t kReuseFactor = 10;
         constexpr int64_t kUnchangedReuseNs = 5 * kSecond;  // a wait becomes a problem as time passes
         const std::lock_guard lock(mutex_);
@@ -39,7 +39,7 @@ class JobProblemCache {
  private:
     std::mutex mutex_;
     JobProblemIndex jobs_;
-    std::shared_ptr<const ProblemVector> problems_;
+    std::shared_ptr<const JobProblems> problems_;
     uint64_t index_ = 0;
     int64_t reuse_until_ = 0;
 };
@@ -128,12 +128,11 @@ class HealthService {
     }
 
     cluster::ProblemList find_problems(const Leader& leader, const acl::Permissions& rights,
-                                       std::shared_ptr<const ProblemVector> of_jobs,
+                                       const std::shared_ptr<const JobProblems>& of_jobs,
                                        const std::function<bool(const std::string&)>& includes) {
         const bool nodes = may(rights, "node:read"), servers = may(rights, "operator:read");
         const auto state = replica_.store.snapshot();
         const auto now = replica_.runtime.unix_now();
-        if (!of_jobs) of_jobs = std::make_shared<const ProblemVector>();
         const auto may_read = [&, read_job = acl::RequiredCapability::parse("read-job").value()](auto ns) {
             return rights.may(read_job, ns);
         };
@@ -150,10 +149,13 @@ class HealthService {
                                     leader.federation.errors(), of_servers);
 
         std::vector<const cluster::Problem*> visible;
-        for (const auto* found :
-             {&std::as_const(of_region), &std::as_const(of_servers), &std::as_const(of_nodes), of_jobs.get()})
-            for (const auto& problem : *found)
+        const auto add = [&](const ProblemVector& found) {
+            for (const auto& problem : found)
                 if (problem.job_id().empty() || includes(problem.namespace_())) visible.push_back(&problem);
+        };
+        for (const auto* found : {&of_region, &of_servers, &of_nodes}) add(*found);
+        if (of_jobs)
+            for (const auto& found : *of_jobs) add(*found);
         cluster::ProblemList list;
         rank_problems(visible, list);
         return list;

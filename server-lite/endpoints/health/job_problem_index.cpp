@@ -11,11 +11,11 @@ void JobProblemIndex::examine(const State& state, std::string_view key, size_t& 
     if (time.expiry() != TrackedTime::kNever) expiries_.emplace(key, time.expiry());
     first_expiry_ = std::min(first_expiry_, time.expiry());
     if (problems.empty()) return;
-    by_job_.emplace(key, std::move(problems));
+    by_job_.emplace(key, std::make_shared<const ProblemVector>(std::move(problems)));
     all_.reset();
 }
 
-std::shared_ptr<const ProblemVector> JobProblemIndex::update(ChangedJobs::Batch changed, int64_t now) {
+std::shared_ptr<const JobProblems> JobProblemIndex::update(ChangedJobs::Batch changed, int64_t now) {
     const State& state = *changed.state;
     size_t forecasts = forecasts_per_report(state);
     const bool clock_went_back = now < std::exchange(now_, now);
@@ -40,8 +40,9 @@ std::shared_ptr<const ProblemVector> JobProblemIndex::update(ChangedJobs::Batch 
     auto problems = find_evacuation_problems(state, now);
     const bool evacuating = !problems.empty();
     if (all_ && !evacuating) return all_;
-    for (const auto& [key, own] : by_job_) problems.insert(problems.end(), own.begin(), own.end());
-    auto all = std::make_shared<const ProblemVector>(std::move(problems));
+    auto all = std::make_shared<JobProblems>();
+    all->push_back(std::make_shared<const ProblemVector>(std::move(problems)));
+    for (const auto& [key, own] : by_job_) all->push_back(own);
     if (!evacuating) all_ = all;
     return all;
 }

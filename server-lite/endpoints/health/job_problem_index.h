@@ -8,10 +8,13 @@
 
 namespace drover::server {
 
+// One list for each job that has problems, so that an update copies none of them.
+using JobProblems = std::vector<std::shared_ptr<const ProblemVector>>;
+
 class JobProblemIndex {
  public:
     // All batches must come from the same store.
-    std::shared_ptr<const ProblemVector> update(ChangedJobs::Batch changed, int64_t now);
+    std::shared_ptr<const JobProblems> update(ChangedJobs::Batch changed, int64_t now);
 
  private:
     void examine(const State& state, std::string_view key, size_t& forecasts);
@@ -19,10 +22,10 @@ class JobProblemIndex {
 
     int64_t now_ = 0;
     uint64_t sequence_ = 0;
-    std::map<std::string, ProblemVector, std::less<>> by_job_;
+    std::map<std::string, JobProblems::value_type, std::less<>> by_job_;
     std::map<std::string, int64_t, std::less<>> expiries_;
     int64_t first_expiry_ = TrackedTime::kNever;  // a lower bound
-    std::shared_ptr<const ProblemVector> all_;    // null once it is outdated
+    std::shared_ptr<const JobProblems> all_;      // null once it is outdated
 };
 
 }  // namespace drover::server

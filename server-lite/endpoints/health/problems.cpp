@@ -168,6 +168,10 @@ void add_restore_problems(const State& state, const model::Node& node, const Pro
 void add_volume_problems(const State& state, const model::Node& node,
                          const std::function<bool(std::string_view)>& may_read,
                          const ProblemSubject& subject) {
+    const auto is_fault = [](const auto& attribute) {
+        return attribute.first.starts_with(model::kVolumeFaultPrefix);
+    };
+    if (std::none_of(node.attributes().begin(), node.attributes().end(), is_fault)) return;
     std::map<std::string, std::string> names;  // by the volume's key
     for (const auto& [name, volume] : node.host_volumes()) names[name] = name;
     for (const auto& volume : state.volumes.in(Volumes::ByNode, node.id()))

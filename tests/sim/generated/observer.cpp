@@ -62,10 +62,12 @@ void Observer::observe() {
 }
 
 void Observer::check_problem_index() {
-    const auto text = [](const std::shared_ptr<const ProblemVector>& problems) {
+    const auto text = [](const std::shared_ptr<const JobProblems>& problems) {
         std::string out;
-        for (const auto& one : *problems)
-            out += fmt::format("[{} {} {} {}]", one.subject(), one.kind(), one.severity(), one.description());
+        for (const auto& list : *problems)
+            for (const auto& one : *list)
+                out += fmt::format("[{} {} {} {}]", one.subject(), one.kind(), one.severity(),
+                                   one.description());
         return out;
     };
     problems_checked_ = cluster_.world.mono_now();
