@@ -36,7 +36,8 @@ def add_fallback(library: Path, fallback: Path) -> None:
     if not missing <= set(re.findall(r"(?m) FUNC .* \d+ (\w+)$", output("readelf", "--dyn-syms", "--wide", fallback))):
         return
     if not shutil.which("patchelf"):
-        sys.exit("packaging needs patchelf; run tools/setup release")
+        print(f"warning: without patchelf, {library.name} needs this system's glibc", file=sys.stderr)
+        return
     drop_unportable_versions(library)
     for symbol in missing:
         output("patchelf", "--clear-symbol-version", symbol, library)
