@@ -19,8 +19,8 @@ import acl_cost  # noqa: E402
 import cluster_scale  # noqa: E402
 import container_cost  # noqa: E402
 import feature_cost  # noqa: E402
-import headline  # noqa: E402
 import image_pull  # noqa: E402
+import readme_summary  # noqa: E402
 import request_cost  # noqa: E402
 import server_cost  # noqa: E402
 import slurm_cost  # noqa: E402
@@ -30,7 +30,7 @@ from harness import Options, Table  # noqa: E402
 from require import BUILD, require_program  # noqa: E402
 
 TABLES: dict[str, Callable[[Options], Table]] = {
-    "tasks": task_cost.tasks,
+    "headline": task_cost.tasks,
     "agent": task_cost.agent_overhead,
     "logs": task_cost.logs,
     "features": feature_cost.features,
@@ -46,7 +46,7 @@ TABLES: dict[str, Callable[[Options], Table]] = {
     "slurm": slurm_cost.commands,
     "packing": trace_results.packing,
     "waits": trace_results.waits,
-    "headline": headline.summary,
+    "readme": readme_summary.summary,
 }
 # The programs in bench/ that a table needs. They are built first, so that no compiler runs during a measurement.
 PROGRAMS = {"logs": ["log_writer"], "plugins": ["plugin_numbers"], "scale": ["cluster_clients", "server_bench"],

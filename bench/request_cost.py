@@ -26,6 +26,13 @@ telemetry { disable_dispatched_job_summary_metrics = true }
 limits { http_max_requests_per_client = 0 }
 server { heartbeat_grace = "1h" }
 """
+CLIENT_CONFIG = """
+client {
+  disk_free_mb      = 10000000
+  memory_total_mb   = 1000000
+  cpu_total_compute = 100000
+}
+"""
 LISTS = ("jobs?", "jobs?reverse=true", "jobs/statuses?", "jobs/statuses?include_children=true&namespace=*",
          "evaluations?", "evaluations?reverse=true&namespace=*", "allocations?", "deployments?", "acl/tokens?",
          "vars?", "vars?reverse=true", "runs?", "runs?namespace=*", "volumes?type=csi",
@@ -35,13 +42,14 @@ SERVICES_PER_ALLOCATION, VOLUMES_PER_NODE_MAX = 100, 1000
 
 
 class FilledServer:
-    def __init__(self, agent: TokenAgent, count: int, writes: list[str]) -> None:
+    def __init__(self, agent: TokenAgent, count: int, writes: list[str], running: bool) -> None:
         self.agent = agent.start(ready=False)
         self.count = count
         self.ids = itertools.count()
         agent.token = wait_for("ACL bootstrap", lambda: agent.put("/v1/acl/bootstrap"))["SecretID"]
         self.connection = http.client.HTTPConnection(agent.ip, agent.http)
-        self.add_node(count)
+        self.add_node(count, running)
+        self.connection.close()  # it may have timed out
         # Children have no allocations, so that they finish at once.
         self.call("jobs", {"Job": job("parent", [task()], "batch", count=0) | {"ParameterizedJob": {}}})
         self.set_schedule(YEARLY, 0)
@@ -59,12 +67,12 @@ class FilledServer:
             self.call("job/cron/periodic/force", {})
         self.wait_until_idle()
 
-    def add_node(self, count: int) -> None:
+    def add_node(self, count: int, running: bool) -> None:
         """Fills a node and kills its agent, so that later allocations are placed but start no processes."""
         with contextlib.ExitStack() as stack:
             storage = Storage()
             stack.callback(storage.destroy)
-            client = Agent("client { disk_free_mb = 10000000 }", server=False, servers=[f"127.0.0.1:{self.agent.rpc}"])
+            client = Agent(CLIENT_CONFIG, server=False, servers=[f"127.0.0.1:{self.agent.rpc}"])
             stack.push(client)
             client.start(ready=False)
             wait_for("a node", lambda: any(node["Status"] == "ready" and client.driver_healthy(node, "raw_exec")
@@ -77,7 +85,16 @@ class FilledServer:
             self.add_services("web", ["web"], 1)
             self.add_services("other", [f"other-{index}" for index in range(SERVICES_PER_ALLOCATION)],
                               max(1, count // SERVICES_PER_ALLOCATION))
+            if running:
+                self.add_running_jobs(count)
             client.kill9()
+
+    def add_running_jobs(self, count: int) -> None:
+        update = {"MinHealthyTime": 1, "HealthCheck": "task_states"}
+        for index in range(count):
+            self.call("jobs", {"Job": job(f"running-{index}", [task()], Update=update)})
+        wait_for("the deployments", lambda: all(deployment["Status"] == "successful"
+                                                for deployment in self.agent.get("/v1/deployments")))
 
     def add_csi_volumes(self, storage: Storage, count: int) -> None:
         self.call("jobs", {"Job": storage.plugin("node", "-plain", kind="service")})
@@ -151,10 +168,17 @@ def compare(name: str, servers: list[FilledServer], request: Callable[[FilledSer
     return name, number(median(small)), number(median(large)), ratio(zip(large, small))
 
 
+def compare_health(state: str, servers: list[FilledServer]) -> Row:
+    # The pause outlasts the reuse of a scan, which is ten times its duration.
+    return compare(f"`problems` after a write, with {state} services", servers, FilledServer.scan_health,
+                   requests=1, pause=1)
+
+
 @contextlib.contextmanager
-def filled_servers(writes: list[str]) -> Iterator[list[FilledServer]]:
+def filled_servers(writes: list[str], running: bool = False) -> Iterator[list[FilledServer]]:
     with contextlib.ExitStack() as stack:
-        yield [FilledServer(stack.push(TokenAgent(CONFIG, client=False)), size, writes) for size in (COUNT, 10 * COUNT)]
+        yield [FilledServer(stack.push(TokenAgent(CONFIG, client=False)), size, writes, running)
+               for size in (COUNT, 10 * COUNT)]
 
 
 def requests(_: Options) -> Table:
@@ -162,6 +186,8 @@ def requests(_: Options) -> Table:
     # Without service jobs, since each of those has its own metrics.
     with filled_servers(["Dispatch with an idempotency token", "Create a token"]) as servers:
         yield compare("`metrics`", servers, lambda server: server.call("metrics"))
+    with filled_servers([], running=True) as servers:
+        yield compare_health("healthy", servers)
     with filled_servers(list(WRITES)) as servers:
         for server in servers:
             server.add_periodic_runs()
@@ -171,8 +197,7 @@ def requests(_: Options) -> Table:
             yield compare(f"`{path}`", servers, lambda server: server.call(path))
         yield compare("`jobs/statuses` for one parameterized job with that many children", servers,
                       lambda server: server.call("jobs/statuses", {"Jobs": [{"ID": "parent"}]}, "POST"))
-        # The pause outlasts the reuse of a scan, which is ten times its duration.
-        yield compare("`problems` after a write", servers, FilledServer.scan_health, requests=1, pause=1)
+        yield compare_health("stuck", servers)
         yield compare("Register and purge a job", servers, FilledServer.register_and_purge)
         for name, write in WRITES.items():
             yield compare(name, servers, write)
