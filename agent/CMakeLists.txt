@@ -22,6 +22,7 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     node_metadata.cpp
     node_service.cpp
     node_service_devices.cpp
+    restart_notice.cpp
     restore_reporter.cpp
     task_config_check.cpp
 )

@@ -5,11 +5,13 @@
 
 #include "agent/agent.h"
 #include "agent/agent_files.h"
+#include "agent/common/client_config.h"
 #include "agent/host/config_check.h"
 #include "agent/integrations/consul/client.h"
 #include "agent/integrations/vault/client.h"
 #include "agent/link/known_servers.h"
 #include "agent/link/remote_cluster.h"
+#include "agent/restart_notice.h"
 #include "agent/services/consul_advertiser.h"
 #include "api/audit/trail.h"
 #include "api/discovery/discovery.h"
@@ -189,6 +191,9 @@ Status AgentProcess::start_client() {
         DROVER_TRY(remote_, agent::RemoteCluster::create(join_plan(c).addresses, tls_, c.region()));
         cluster_ = remote_.get();
     }
+    auto client = c.client();
+    agent::complete_directories(client, settings_.data_dir);
+    if (!settings_.stop_tasks) agent::send_restart_notice(*cluster_, client.state_dir());
     const std::string prefix = install_prefix();
     agent::ClientOptions o;
     o.config = std::make_shared<const agentconfig::AgentConfig>(c);

@@ -8,4 +8,7 @@ namespace drover::model {
 
 inline constexpr const char* kNodeInstanceAttribute = "unique.drover.instance";
 
+// A status in Node.UpdateStatus that is never stored: the registered instance is starting again.
+inline constexpr char kAgentRestarting[] = "restarting";
+
 }  // namespace drover::model

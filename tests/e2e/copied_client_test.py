@@ -67,6 +67,7 @@ class CopiedClient(unittest.TestCase):
         self.assertEqual(wait_for("the copy exits", self.copy.process.poll), 1)
         self.assertIn(f"is a copy of {self.original.data_dir}/client", self.copy.log())
         self.start_original()
+        wait_for("the restart notice", lambda: "waiting for an agent that is restarting" in self.server.log())
         self.assertEqual(self.original.find_processes(TASK), self.pids)
 
 

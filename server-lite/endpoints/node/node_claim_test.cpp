@@ -18,11 +18,21 @@ class NodeClaimTest : public ::testing::Test {
         request.set_contested_ns(contested_ns);
         return code_of<cluster::NodeHeartbeatResponse>("Node.Register", request);
     }
-    Code heartbeat(const std::string& instance) {
+    Code heartbeat(const std::string& instance, const char* status = "ready") {
         auto request = from<cluster::NodeUpdateStatusRequest>(instance);
-        request.set_status("ready");
+        request.set_status(status);
         return code_of<cluster::NodeHeartbeatResponse>("Node.UpdateStatus", request);
     }
+    // Only a node that is down may not report on its allocations.
+    bool is_down() {
+        cluster::NodeUpdateAllocsRequest request;
+        request.set_node_id(node_.id());
+        request.set_secret_id(node_.secret_id());
+        request.add_allocs()->set_id(node_.id());
+        return code_of<cluster::NodeUpdateAllocsResponse>("Node.UpdateAllocs", request) ==
+               Code::FailedPrecondition;
+    }
+
     Code list_allocs(const std::string& instance) {
         return code_of<cluster::NodeClientAllocsResponse>("Node.GetClientAllocs",
                                                           from<cluster::NodeClientAllocsRequest>(instance));
@@ -70,6 +80,22 @@ TEST_F(NodeClaimTest, AcceptsAMovedAgentWhenTheFormerIsSilent) {
     EXPECT_EQ(list_allocs("moved"), Code::Ok);
     EXPECT_EQ(list_allocs("first"), Code::NotFound);
     EXPECT_EQ(heartbeat("first"), Code::NotFound);
+}
+
+TEST_F(NodeClaimTest, WaitsForARestartingAgentButNotForACrashLoop) {
+    ASSERT_EQ(heartbeat("first"), Code::Ok);
+    for (int minutes = 1; minutes <= 7; ++minutes) {
+        EXPECT_EQ(heartbeat("first", model::kAgentRestarting), Code::Ok);
+        testing::advance(kMinute);
+        EXPECT_EQ(is_down(), minutes > 5) << minutes;
+    }
+}
+
+TEST_F(NodeClaimTest, DoesNotWaitForAnotherInstance) {
+    ASSERT_EQ(heartbeat("first"), Code::Ok);
+    EXPECT_EQ(heartbeat("rebooted", model::kAgentRestarting), Code::NotFound);
+    testing::advance(kMinute);
+    EXPECT_TRUE(is_down());
 }
 
 TEST_F(NodeClaimTest, ANewLeaderWaitsForOneHeartbeatInsteadOfTheFailoverTtl) {

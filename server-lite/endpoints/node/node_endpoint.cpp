@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/uuid.h"
+#include "model/node_instance.h"
 #include "model/status.h"
 #include "model/volumes.h"
 #include "proto/agent/config.pb.h"
@@ -158,6 +159,17 @@ void node_update_status(Replica& replica, const DutyRef<Heartbeats>& current_hea
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
     if (auto own = check_node_instance(*node, r.instance_id()); !own) return done(std::move(own).error());
+    if (r.status() == model::kAgentRestarting) {
+        // Only once after a heartbeat, so that an agent that keeps crashing cannot hold its node.
+        if (const auto heartbeats = current_heartbeats();
+            heartbeats && heartbeats->contact(node->id()).age_ns) {
+            log::info("server.heartbeat", "waiting for an agent that is restarting",
+                      {{"node_id", node->id()}});
+            heartbeats->start(node->id(),
+                              replica.config.failover_heartbeat_ttl() + replica.config.heartbeat_grace());
+        }
+        return done(NodeHeartbeatResponse());
+    }
     if (r.status() != model::kNodeStatusReady && r.status() != model::kNodeStatusInit &&
         r.status() != model::kNodeStatusDown)
         return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for node", r.status()));

@@ -3,6 +3,7 @@
 
 #include "agent/alloc/diff.h"
 #include "base/strings.h"
+#include "model/node_instance.h"
 #include "model/template_restart.h"
 #include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/restart.pb.h"
@@ -77,6 +78,14 @@ bool Client::boot() {
     }
     memory_.response_due = world.mono_now() + 10 * kSecond;
     watch_silence();
+    if (!store.empty()) {
+        cluster::NodeUpdateStatusRequest notice;
+        notice.set_node_id(node_.id());
+        notice.set_secret_id(node_.secret_id());
+        notice.set_status(model::kAgentRestarting);
+        call<cluster::NodeHeartbeatResponse>(
+            "Node.UpdateStatus", notice, [](const auto&) {}, [] {});
+    }
     register_node();
     return true;
 }
