@@ -95,8 +95,12 @@ Status MachineSetup::check_committed() const {
         return make_error(
             Code::FailedPrecondition,
             "this machine is already set up as a {}: to change its role, drain the node if it runs tasks "
-            "(`drover node drain -enable NODE`), stop the agent, and remove {} and {}",
-            config_.server().enabled() ? "server" : "client", cluster_file(), config_.data_dir());
+            "(`drover node drain -enable NODE`), stop the agent, and remove {} and {}{}",
+            config_.server().enabled() ? "server" : "client", cluster_file(), config_.data_dir(),
+            config_.server().enabled()
+                ? ".\nWarning: on the only server, this deletes the cluster with its jobs, variables and "
+                  "tokens. To keep them, first add two servers with `drover cluster join`"
+                : "");
     if (!settings_.advertise.empty() &&
         std::ranges::count(daemon::certificate_hosts(config_), settings_.advertise) == 0)
         return make_error(Code::FailedPrecondition,

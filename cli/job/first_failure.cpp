@@ -68,6 +68,12 @@ std::string failing_checks(api::Client& agent, const std::string& alloc_id, std:
 
 }  // namespace
 
+std::string failure_event(const model::AllocationListStub& alloc) {
+    const std::vector allocs = {alloc};
+    const auto failure = earliest(allocs);
+    return failure.alloc ? event_text(failure.what()) : "";
+}
+
 std::string first_failure(Invocation& in, api::Client& client,
                           const std::vector<model::AllocationListStub>& allocs, std::string_view prefix) {
     const auto failure = earliest(allocs);

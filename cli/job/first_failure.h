@@ -18,4 +18,7 @@ std::string first_failure(Invocation& in, api::Client& client,
 std::string log_tail(Invocation& in, api::Client& agent, const std::string& alloc_id, const std::string& task,
                      std::string_view prefix);
 
+// Returns the event that describes the allocation's first failure, on one line, or an empty string.
+std::string failure_event(const model::AllocationListStub& alloc);
+
 }  // namespace drover::cli

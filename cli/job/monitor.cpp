@@ -354,6 +354,8 @@ Result<std::string> monitor_deployment(Invocation& in, api::Client& client, cons
             auto next = rollback_of(client, deployment);
             if (next.empty()) return deployment.status();
             DROVER_TRY(auto ignored, monitor_deployment(in, client, next, line_prefix));
+            in.io.warn_line(fmt::format("Version {} failed. The last deployment above is its rollback.",
+                                        deployment.job_version()));
             return deployment.status();  // the rollback's success is not this job version's
         }
         if (same) std::this_thread::sleep_for(std::chrono::milliseconds(100));

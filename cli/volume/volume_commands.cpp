@@ -152,6 +152,19 @@ std::string claims_table(const std::vector<model::HostVolumeClaim>& claims, size
     return claims.empty() ? "No claims found" : table(rows);
 }
 
+// Repeating `volume create` makes another volume, and a job may then get the empty one.
+void warn_about_same_name(Invocation& in, api::Client& client, const HostVolume& created) {
+    const auto found = get_list<HostVolume>(
+        client, "/v1/volumes",
+        {{"type", "host"}, {"prefix", created.name()}, {"namespace", created.namespace_()}});
+    const auto count = found ? std::ranges::count(*found, created.name(), &HostVolume::name) : 0;
+    if (count < 2) return;
+    in.io.warn_line(
+        fmt::format("Warning: {} volumes now have the name {}, and a job may get any of them. To remove this "
+                    "empty one, run: drover volume delete -type host -namespace {} {}",
+                    count, quoted(created.name()), created.namespace_(), created.id()));
+}
+
 int submit_volume(Invocation& in, std::string_view action, std::string_view done) {
     const auto text = read_text_input(in, in.args[0], 1 << 20);
     if (!text) return fail(in, "Error reading the volume specification: {}", text.error());
@@ -172,6 +185,8 @@ int submit_volume(Invocation& in, std::string_view action, std::string_view done
         return fail(in, "Error submitting volume: {}", sent.error());
     auto& stored = *response.mutable_volume();
     in.io.line(fmt::format("{} host volume {} with ID {}", done, stored.name(), stored.id()));
+    if (action == "create" && request.volume().id().empty() && request.volume().node_id().empty())
+        warn_about_same_name(in, *client, stored);
     if (in.on("detach")) return kExitOk;
     if (auto ready = wait_for_node(*client, stored); !ready)
         return fail(in, "The volume is not ready: {}", ready.error());

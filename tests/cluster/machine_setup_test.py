@@ -60,6 +60,7 @@ class MachineSetup(MachinesTest):
         for command in ("drover cluster init", printed.join_client):
             self.assert_refused(new, command, "data directory is in use")
         self.assertIn("already set up as a client", client.error("drover cluster init"))
+        self.assertIn("this deletes the cluster", server.error(printed.join_client))
         self.assertEqual(len(server.get("/v1/cluster/machines", printed.token)), 2)
 
     def test_interrupted_commands_can_be_repeated(self) -> None:

@@ -132,7 +132,9 @@ class ProductionGuide(unittest.TestCase):
         threading.Thread(target=self.watch_catalog, daemon=True).start()
         self.wait_for_page("release 1, key a")
         self.follow("Deploy")
-        self.assertIn('job "migrate" had to succeed', self.follow("A failed deploy"))
+        failed = self.follow("A failed deploy")
+        self.assertIn("The last deployment above is its rollback", failed)
+        self.assertIn('job "migrate" had to succeed', failed)
         self.assertIn(("shop", "dependency-failed"), self.problems())
         self.wait_for_page("release 2, key a")
         self.follow("Repair the migration")
@@ -153,6 +155,8 @@ class ProductionGuide(unittest.TestCase):
             path for client in self.cluster.clients for path in Path(client.data_dir).glob("*volumes/*/shop-*.sql")])
         self.assertLessEqual(set(self.customers.orders), set(re.findall(r"(?m)^(\d+)\t", dump.read_text())))
         self.assertEqual(self.unused, set())
+        create = re.findall(r"(?m)^drover (volume create \S+)", GUIDE)[0]
+        self.assertIn("2 volumes now have the name", self.server.cli(*create.split()).stderr)
         print(f"{len(self.customers.pages)} pages and {len(self.customers.orders)} orders succeeded; "
               f"{self.customers.excused} orders failed while the database's node restarted")
 

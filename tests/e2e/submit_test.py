@@ -169,6 +169,7 @@ class DevAgent(SubmitCase):
         code, output = run.result()
         self.assertEqual((code, sorted(output.splitlines(True))), (3, [f"[{n}] i{n}\n" for n in (0, 1, 1, 2)]))
         run.reported("Retrying index 1, which failed on node")
+        run.reported(r"\(Terminated: Exit Code: ")
         run.reported("failed with exit code 3: index 1 on node")
         self.assertEqual(self.start("job", "logs", f"{run.run_id()}[1]").result(), (0, "i1i1"))
         self.assertEqual(skipped.result(), (125, ""))
