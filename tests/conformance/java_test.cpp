@@ -104,7 +104,8 @@ TEST_P(JavaTest, TellsItsVersion) {
     ASSERT_OK(fingerprint);
     EXPECT_EQ(fingerprint->health, sdk::Health::Healthy) << fingerprint->description;
     EXPECT_EQ(fingerprint->attributes["driver.java"].text(), "true");
-    EXPECT_TRUE(starts_with(fingerprint->attributes["driver.java.version"].text(), "17."));
+    const auto version = fingerprint->attributes["driver.java.version"].text();
+    EXPECT_TRUE(starts_with(version, "17.") || starts_with(version, "21.")) << version;  // Debian 12 and 13
     EXPECT_NE(fingerprint->attributes["driver.java.runtime"].text().find("Runtime Environment"),
               std::string::npos);
     EXPECT_NE(fingerprint->attributes["driver.java.vm"].text().find("VM"), std::string::npos);

@@ -5,6 +5,7 @@ import glob
 import shlex
 from pathlib import Path
 
+from guest import Kernel
 from host_checkout import CHECKOUT, MACHINE_BUILD, copy_programs, run_test
 from host_image import FULL
 from machine import Machine
@@ -18,7 +19,7 @@ SOURCES = ("agent/wiring.cpp", "examples", "tests/cluster", "tests/compat", "tes
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--qemu", action="store_true", help="the test needs cpusets or nftables")
-    parser.add_argument("--qemu-guest", action="store_true", help="the test boots the qemu driver's guest")
+    parser.add_argument("--qemu-guest", action="store_true", help="the test boots guests of the qemu or microvm driver")
     parser.add_argument("--program", action="append", default=[], help="a program that Debian lacks, such as vault")
     parser.add_argument("test", help="a Python file in the source tree, or a program in the build directory")
     parser.add_argument("arguments", nargs=argparse.REMAINDER)
@@ -36,6 +37,7 @@ def main() -> None:
             machine.copy(require_prepared("driver-guest"), f"{MACHINE_BUILD}/driver-guest", "vmlinuz", "initrd",
                          "disk.img")
             machine.run(f"touch {MACHINE_BUILD}/driver-guest/initrd")  # it cannot be rebuilt there
+            machine.copy(Kernel().folder, f"{MACHINE_BUILD}/guest", "root")  # for the microvm driver
         for name in args.program:
             path = Path(require_program(name)).resolve()
             machine.copy(path.parent, "/usr/local/bin", path.name)

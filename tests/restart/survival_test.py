@@ -141,13 +141,15 @@ class Survival(unittest.TestCase):
     def check_flood(self):
         """Every line of the last burst is there once, and in order across the files."""
         self.wait_flooded()
-        text = b"".join(read(path) for path in self.agent.log_files(self.flood["ID"], "f"))
-        text = text[-BURST_LINES * LINE_BYTES:]
+        paths = self.agent.log_files(self.flood["ID"], "f")
+        kept = sum(map(os.path.getsize, paths)) // LINE_BYTES
+        self.assertGreaterEqual(kept, BURST_LINES)
+        # One file at a time, since a process under user-mode Linux can have only about 256 MiB.
+        lines = (line for path in paths for line in read(path).splitlines(keepends=True))
         pad = b"x" * 84
-        for i, line in enumerate(text.split(b"\n")[:-1], self.flooded - BURST_LINES):
-            if line != b"%014d %s" % (i, pad):
+        for i, line in enumerate(lines, self.flooded - kept):
+            if line != b"%014d %s\n" % (i, pad):
                 raise Failure(f"flood: line {i} is {line!r}")
-        self.assertEqual(len(text), BURST_LINES * LINE_BYTES)
 
     def check_all_well(self, pids):
         agent = self.agent
