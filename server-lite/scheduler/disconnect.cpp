@@ -140,4 +140,17 @@ bool supersedes(const model::Allocation& other, const model::Allocation& failed)
            other.deployment_status().canary() == failed.deployment_status().canary();
 }
 
+bool is_out_of_contact(const State& state, const model::Allocation& alloc) {
+    return is_unknown(alloc) || is_cut_off(state.node(alloc.node_id()).get());
+}
+
+bool competes(const State& state, const model::Allocation& other, const model::Allocation& back) {
+    if (model::server_terminal(other) ||
+        other.deployment_status().canary() != back.deployment_status().canary())
+        return false;
+    if (!model::client_terminal(other)) return !is_out_of_contact(state, other);
+    return other.next_allocation().empty() && other.create_index() > back.create_index() &&
+           other.client_status() == model::kAllocClientFailed;
+}
+
 }  // namespace drover::server

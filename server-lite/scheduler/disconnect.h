@@ -40,4 +40,9 @@ bool has_failed_since_return(const model::Allocation& alloc);
 // Returns true if `other`, which has the same name, already takes the place of such an allocation.
 bool supersedes(const model::Allocation& other, const model::Allocation& failed);
 
+// Returns true if the allocation's node is cut off, or has not reported on it since it was.
+bool is_out_of_contact(const State& state, const model::Allocation& alloc);
+// Returns true if `other` has taken the place of `back`, a reconnected allocation of the same name.
+bool competes(const State& state, const model::Allocation& other, const model::Allocation& back);
+
 }  // namespace drover::server

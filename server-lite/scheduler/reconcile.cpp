@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/reconcile.h"
 
 #include "model/endings.h"
+#include "model/gangs.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/alloc_names.h"
@@ -110,9 +111,7 @@ class Reconciler {
         }
     }
 
-    bool is_away(const model::Allocation& alloc) const {
-        return is_unknown(alloc) || is_cut_off(in_.state.node(alloc.node_id()).get());
-    }
+    bool is_away(const model::Allocation& alloc) const { return is_out_of_contact(in_.state, alloc); }
 
     void look_again(const AllocPtr& record, int64_t at, std::string_view trigger) {
         if (lacks_follow_up(in_.state, *record->alloc, in_.now)) out_.later.push_back({record, at, trigger});
@@ -162,7 +161,7 @@ class Reconciler {
                 if (record->brief.client_terminal && supersedes(*rival->alloc, *record->alloc))
                     losers.emplace(id, record);
                 if (record->brief.client_terminal || rival == record || losers.contains(rival->alloc->id()) ||
-                    !competes(*rival->alloc, *record->alloc))
+                    !competes(in_.state, *rival->alloc, *record->alloc))
                     continue;
                 const bool older = record->alloc->create_index() < rival->alloc->create_index();
                 const auto &original = older ? record : rival, &replacement = older ? rival : record;
@@ -183,30 +182,21 @@ class Reconciler {
         return losers;
     }
 
-    // Whether it stands for the same one of the group's count as `back`.
-    bool competes(const model::Allocation& other, const model::Allocation& back) const {
-        if (model::server_terminal(other) ||
-            other.deployment_status().canary() != back.deployment_status().canary())
-            return false;
-        if (!model::client_terminal(other)) return !is_away(other);
-        return other.next_allocation().empty() && other.create_index() > back.create_index() &&
-               other.client_status() == model::kAllocClientFailed;
+    // Returns when the failed allocation is replaced, if ever. The time is exactly `now` if that is due.
+    std::optional<int64_t> retry_time(const model::TaskGroup& group, const model::Allocation& alloc) const {
+        if (alloc.desired_transition().force_reschedule() && may_reschedule(group)) return in_.now;
+        const auto at = rollout_.judges(alloc) ? std::nullopt : reschedule_time(alloc, group, in_.now);
+        const bool due =
+            at && (alloc.followup_eval_id() == in_.eval.id() || *at - in_.now <= kRescheduleWindow);
+        return due ? in_.now : at;
     }
 
     void sort_terminal(const model::TaskGroup& group, const AllocPtr& record, Sorted& s) {
         const auto& alloc = *record->alloc;
         if (!alloc.next_allocation().empty() || alloc.client_status() != model::kAllocClientFailed) return;
-        if (alloc.desired_transition().force_reschedule() && may_reschedule(group)) {
-            s.again.emplace(alloc.id(), record);
-            return;
-        }
-        const auto at = rollout_.judges(alloc) ? std::nullopt : reschedule_time(alloc, group, in_.now);
-        if (at && (alloc.followup_eval_id() == in_.eval.id() || *at - in_.now <= kRescheduleWindow)) {
-            s.again.emplace(alloc.id(), record);
-            return;
-        }
-        s.keep.emplace(alloc.id(), record);
-        if (at && lacks_follow_up(in_.state, alloc, in_.now)) s.later.push_back({record, *at});
+        const auto at = retry_time(group, alloc);
+        (at == in_.now ? s.again : s.keep).emplace(alloc.id(), record);
+        if (at > in_.now && lacks_follow_up(in_.state, alloc, in_.now)) s.later.push_back({record, *at});
     }
 
     Group begin_group(const model::TaskGroup& group, const AllocSet& allocs) {
@@ -475,7 +465,19 @@ class Reconciler {
             if (have + placed >= of.count) break;
             if (!of.names.take_if_free(record->alloc->name())) continue;  // another has its place by now
             if (record->brief.stop_reason == model::STOP_NODE_LOST && may_still_run(record)) continue;
-            place(record, std::nullopt, record->brief.stop_reason == model::STOP_RESCHEDULED);
+            // A failed member of a former gang is stopped to free its resources. Only an update skips its
+            // delay.
+            const bool retry = record->brief.stop_reason == model::STOP_UPDATING &&
+                               record->brief.client_status == model::kAllocClientFailed &&
+                               model::recovers_together(*record->job, of.group.name()) &&
+                               successor(of.group, record, trial).earlier;
+            if (const auto at = retry ? retry_time(of.group, *record->alloc) : in_.now; at != in_.now) {
+                if (at && lacks_follow_up(in_.state, *record->alloc, in_.now))
+                    out_.later.push_back({record, *at});
+                ++placed;
+                continue;
+            }
+            place(record, std::nullopt, retry || record->brief.stop_reason == model::STOP_RESCHEDULED);
         }
         return placed;
     }
