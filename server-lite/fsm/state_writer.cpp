@@ -3,6 +3,7 @@
 
 #include "model/dependencies.h"
 #include "model/status.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
@@ -29,14 +30,10 @@ int64_t count_of(const model::TaskGroupSummary& s, std::string_view status) {
 }
 
 void set_count(model::TaskGroupSummary& s, std::string_view status, int64_t value) {
-    if (status == model::kAllocClientPending)
-        s.set_starting(value);
-    else if (status == model::kAllocClientRunning)
-        s.set_running(value);
-    else if (status == model::kAllocClientLost)
-        s.set_lost(value);
-    else if (status == model::kAllocClientUnknown)
-        s.set_unknown(value);
+    if (status == model::kAllocClientPending) s.set_starting(value);
+    if (status == model::kAllocClientRunning) s.set_running(value);
+    if (status == model::kAllocClientLost) s.set_lost(value);
+    if (status == model::kAllocClientUnknown) s.set_unknown(value);
 }
 
 void add_child(model::JobChildrenSummary& children, std::string_view status, int64_t by) {
@@ -175,7 +172,8 @@ model::JobSummary& StateWriter::edit_summary(const JobId& id) {
 void StateWriter::forget_purged(const JobId& id) {
     if (s_.job(id.first, id.second)) return;
     for (const auto& record : s_.job_allocs(id.first, id.second))
-        if (record->brief.client_terminal) remove_alloc(Allocs::key(*record));
+        if (record->brief.client_terminal && !may_be_stopping(s_, *record))
+            remove_alloc(Allocs::key(*record));
 }
 
 void StateWriter::finish() {

@@ -160,6 +160,7 @@ struct Collector {
             }
             for (const auto& record : state.job_allocs(job->namespace_(), job->id())) {
                 if (!record->brief.client_terminal || record->brief.modify_time > cutoffs.job) return;
+                if (stopped_by_client_at(*record, cutoffs.job) > cutoffs.job) return;
                 ids.emplace(record->brief.id);
             }
             allocs.merge(ids);

@@ -5,6 +5,7 @@
 #include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
+#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
@@ -60,6 +61,12 @@ bool rules_out_its_node(const AllocRecord& record) {
 bool is_irreplaceable(const AllocRecord& record) {
     const auto* group = model::find_group(*record.job, record.alloc.task_group());
     return group && group->disconnect().has_replace() && !group->disconnect().replace();
+}
+
+bool may_be_stopping(const State& state, const AllocRecord& record) {
+    if (record.brief.client_status != model::kAllocClientLost || !stores_results(state)) return false;
+    const auto* group = record.job ? model::find_group(*record.job, record.alloc.task_group()) : nullptr;
+    return group && group->disconnect().stop_on_client_after() > 0;
 }
 
 bool must_confirm_stop(const AllocRecord& record) {

@@ -20,6 +20,9 @@ bool is_irreplaceable(const AllocRecord& record);
 // Returns true if such an allocation was stopped before its node was known to be unreachable. Only its
 // client, a forced stop or the removal of the node can then end it.
 bool must_confirm_stop(const AllocRecord& record);
+// Returns true for a lost allocation with `stop_on_client_after`. A purge leaves it to garbage collection,
+// because a new job of the same name must wait for it.
+bool may_be_stopping(const State& state, const AllocRecord& record);
 // Returns the exit code of the task that failed first or, if none failed, of the main task that ended last.
 std::optional<int64_t> attempt_exit_code(const model::Allocation& alloc, const model::TaskGroup& group);
 
