@@ -24,9 +24,16 @@ int64_t stop_limit(const model::Job& job, const model::TaskGroup& group, StopOpe
 
 // Another task still runs, but this one may be the one that serves.
 bool has_stopped_task(const AllocRecord& record) {
+    const auto& states = record.alloc->task_states();
+    const auto is_pending = [&](const model::Task& task) {
+        const auto found = states.find(task.name());
+        return task.lifecycle().hook().empty() && found != states.end() &&
+               found->second.state() == model::kTaskStatePending;
+    };
     return is_paused(*record.alloc) || awaits_restart(record) ||
-           std::ranges::any_of(record.alloc->task_states(),
-                               [](const auto& task) { return task.second.failed(); });
+           std::ranges::any_of(model::find_group(*record.job, record.alloc.task_group())->tasks(),
+                               is_pending) ||
+           std::ranges::any_of(states, [](const auto& task) { return task.second.failed(); });
 }
 
 // Returns true for a replacement whose client has yet to report whether it is healthy.
