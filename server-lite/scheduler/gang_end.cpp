@@ -84,6 +84,16 @@ GangEnd gang_end(const Work& work, const Reconciled& wanted, const model::GangPo
     return GangEnd::None;
 }
 
+bool is_former_gang_member(const model::Job& job, const AllocRecord& record) {
+    const auto& brief = record.brief;
+    const bool failed =
+        brief.stop_reason == model::STOP_GANG_FAILED ||
+        (brief.stop_reason == model::STOP_UPDATING && brief.client_status == model::kAllocClientFailed);
+    return failed && job.type() == model::kJobTypeService && record.alloc->next_allocation().empty() &&
+           model::recovers_together(*record.job, record.alloc.task_group()) &&
+           !model::recovers_together(job, record.alloc.task_group());
+}
+
 void set_gang_deadlines(Work& work) {
     if (work.job->type() != model::kJobTypeBatch || state::feature_level(work.state) < kGangDeadlineLevel)
         return;

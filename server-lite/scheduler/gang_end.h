@@ -13,6 +13,10 @@ enum class GangEnd { None, Succeeded, TimedOut };
 GangEnd gang_end(const Work& work, const Reconciled& wanted, const model::GangPolicy& policy,
                  const std::vector<AllocPtr>& allocs);
 
+// Returns true for a service's allocation that was stopped after it or its gang failed, and that has no
+// replacement, if `job` no longer has that gang. It is then replaced on its own.
+bool is_former_gang_member(const model::Job& job, const AllocRecord& record);
+
 // Sets the deadline of the members that the plan places or updates; call it after placing. The time limit
 // counts from the gang's placement. It starts again only if the gang has released all its resources, or a job
 // update replaces all members.

@@ -2,12 +2,12 @@
 #include "server-lite/scheduler/reconcile.h"
 
 #include "model/endings.h"
-#include "model/gangs.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/alloc_names.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/gang_end.h"
 #include "server-lite/scheduler/run_controls.h"
 
 namespace drover::server {
@@ -93,7 +93,8 @@ class Reconciler {
                 continue;
             }
             Sorted& s = canary ? of.canaries : of.sorted;
-            if (lacks_successor(alloc) && record->job->create_index() == in_.job->create_index()) {
+            if ((lacks_successor(alloc) || detail::is_former_gang_member(*in_.job, *record)) &&
+                record->job->create_index() == in_.job->create_index()) {
                 s.missed.emplace(id, record);
                 continue;
             }
@@ -465,11 +466,9 @@ class Reconciler {
             if (have + placed >= of.count) break;
             if (!of.names.take_if_free(record->alloc->name())) continue;  // another has its place by now
             if (record->brief.stop_reason == model::STOP_NODE_LOST && may_still_run(record)) continue;
-            // A failed member of a former gang is stopped to free its resources. Only an update skips its
-            // delay.
-            const bool retry = record->brief.stop_reason == model::STOP_UPDATING &&
-                               record->brief.client_status == model::kAllocClientFailed &&
-                               model::recovers_together(*record->job, of.group.name()) &&
+            // Only an update skips the reschedule delay.
+            const bool retry = record->brief.client_status == model::kAllocClientFailed &&
+                               detail::is_former_gang_member(*in_.job, *record) &&
                                successor(of.group, record, trial).earlier;
             if (const auto at = retry ? retry_time(of.group, *record->alloc) : in_.now; at != in_.now) {
                 if (at && lacks_follow_up(in_.state, *record->alloc, in_.now))

@@ -10,6 +10,7 @@
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/forecast.h"
+#include "server-lite/scheduler/gang_end.h"
 #include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
@@ -177,8 +178,10 @@ DeploymentPtr last_deployment(const Work& work) {
 // A job that runs once on each node is not for nodes that are to come: where none suits, it is over.
 bool worth_waiting(const Work& work) {
     if (work.eval.type() != model::kJobTypeSysBatch) return !work.failed.empty();
-    return std::any_of(work.failed.begin(), work.failed.end(), [](const auto& group) {
-        return group.second.nodes_exhausted() > 0 || !group.second.quota_exhausted().empty();
+    return std::any_of(work.failed.begin(), work.failed.end(), [&](const auto& group) {
+        // Placements are desired only on nodes that suit, including those whose volume is in use.
+        return group.second.nodes_exhausted() > 0 || !group.second.quota_exhausted().empty() ||
+               work.desired.at(group.first).place() > 0;
     });
 }
 
@@ -257,7 +260,8 @@ void cancel_obsolete_follow_ups(Work& work) {
     if (work.job && !work.job->stop())
         for (const auto& record : work.state.job_allocs(plan.namespace_(), plan.job_id())) {
             const bool stopped = record->brief.server_terminal || stopping.contains(record->brief.id);
-            if (!stopped || stopped_by_client_at(*record, work.now) > work.now)
+            if (!stopped || stopped_by_client_at(*record, work.now) > work.now ||
+                is_former_gang_member(*work.job, *record))
                 obsolete.erase(record->alloc->followup_eval_id());
         }
     for (const auto& [id, eval] : obsolete) {
