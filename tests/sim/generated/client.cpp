@@ -198,12 +198,18 @@ void Client::register_node() {
 }
 
 void Client::update_node() {
-    if (!memory_.contacted) return after(kSecond, [this] { update_node(); });
+    // Like the real agent, it sends one update at a time, so that they arrive in order.
+    if (!memory_.contacted || std::exchange(memory_.updating, true))
+        return after(kSecond, [this] { update_node(); });
     cluster::NodeRegisterRequest request;
     *request.mutable_node() = node_;
     request.mutable_node()->set_status(std::string(model::kNodeStatusInit));
     call<cluster::NodeHeartbeatResponse>(
-        "Node.Register", request, [](const auto&) {}, [this] { update_node(); });
+        "Node.Register", request, [this](const auto&) { memory_.updating = false; },
+        [this] {
+            memory_.updating = false;
+            update_node();
+        });
 }
 
 void Client::heartbeat() {

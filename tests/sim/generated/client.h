@@ -132,7 +132,7 @@ class Client {
         AllocList fetched;
         std::set<std::string> restarts_due;
         std::map<std::string, model::Allocation> unsent;
-        bool polling = false, contacted = false, sending = false;
+        bool polling = false, contacted = false, sending = false, updating = false;
         int64_t response_due = 0;
     };
     Servers& servers_;

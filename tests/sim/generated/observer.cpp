@@ -134,13 +134,22 @@ void Observer::check_priority(const State& state, const AllocRecord& placed) {
     const auto previous = last_->alloc(placed.alloc->previous_allocation());
     const bool shares_quota = previous && !previous->brief.client_terminal;
     if (shares_quota && !eval->quota_limit_reached().empty()) return;
+    const auto quota = state.quotas.get("team");
+    const auto stopping = state.alloc(placed.alloc->previous_allocation());
+    // A rival that lacked quota may since have been evaluated again, and now lack room.
+    const auto lacked_quota = [&](int64_t needed) {
+        return quota && shares_quota && stopping &&
+               stopping->brief.modify_index > placed.brief.create_index &&
+               state.quota_use_of("default").sum.memory_mb + needed >
+                   quota->limits(0).region_limit().memory_mb();
+    };
     const auto awaits_quota = [](const EvalPtr& one) {
         return one->status() == model::kEvalStatusBlocked && !one->quota_limit_reached().empty();
     };
     state.jobs.each([&](std::string_view, const JobPtr& rival) {
         const int64_t needed = plain_service_memory(*rival);
         if (rival->priority() <= placed.job->priority() || needed == 0 || needed > memory ||
-            !has_eval(*last_, *rival, model::kEvalStatusBlocked) ||
+            lacked_quota(needed) || !has_eval(*last_, *rival, model::kEvalStatusBlocked) ||
             (shares_quota && std::ranges::any_of(state.job_evals("default", rival->id()), awaits_quota)))
             return;
         cluster_.ledger.check("freed capacity goes by priority",
