@@ -68,8 +68,9 @@ class ImageTest(unittest.TestCase):
 
     def submit(self, driver: str, user: str = "", kind: str = "batch", **options: Any) -> str:
         name = uuid.uuid4().hex
+        cpu = 20000 if options.get("cpu_hard_limit") else 1000  # the limit also slows down the runtime
         spec = task(driver=driver, Config={"image": self.image, "network_mode": "none"} | options, User=user,
-                    Env={"REPLACED": "job"}, Resources={"CPU": 1000, "MemoryMB": 64})
+                    Env={"REPLACED": "job"}, Resources={"CPU": cpu, "MemoryMB": 64})
         self.agent.run_job(job(name, [spec], kind=kind, **ONCE))
         return name
 
@@ -386,14 +387,15 @@ class DefaultPermissions(ImageTest):
         slots = max(16, 4 * (os.cpu_count() or 1))  # ProcessDriver::starts_at_once()
         tasks = [task(driver="oci", Config={"image": self.image, "network_mode": "none"},
                       Resources={"CPU": 1, "MemoryMB": 32}) | {"Name": f"t{number}"} for number in range(slots)]
-        with self.runtime.open() as gate:
+        queued = self.registry.push("queued:1", busybox_image().extend(file("new")))
+        with self.runtime.open() as gate:  # launches time out after a minute, so keep this block cheap
             fcntl.flock(gate, fcntl.LOCK_EX)
             self.agent.run_job(job("slots", tasks, kind="batch", **ONCE))
             self.agent.wait_processes("^flock", slots)
-            name = self.submit("oci", image=self.registry.push("queued:1", busybox_image().extend(file("new"))))
-            wait_for("the pull", lambda: "pulled in" in str(self.agent.allocs(name)))
+            name = self.submit("oci", image=queued)
+            wait_for("the pull", lambda: "pulled in" in str(self.agent.allocs(name)), every=0.5)
             self.agent.delete(f"/v1/job/{name}")
-            wait_for("the stop", lambda: self.agent.allocs(name)[0]["ClientStatus"] == "complete")
+            wait_for("the stop", lambda: self.agent.allocs(name)[0]["ClientStatus"] == "complete", every=0.5)
             self.agent.wait_processes("^flock", slots)
         wait_for("the other tasks", lambda: self.agent.allocs("slots")[0]["ClientStatus"] == "complete")
 
