@@ -13,7 +13,8 @@ X86_CPU = "qemu64,+rdrand,+popcnt,+ssse3,+sse4.1,+sse4.2"  # RHEL 9's C library 
 # User-mode Linux needs Debian 13's C library, hence the chroot. It keeps the machine's memory in a file in TMPDIR.
 _ENTER_UML = """
 cd "$0"
-mkdir -p dev proc tmp
+mkdir -p dev etc proc tmp
+echo /xstate_padding.so >etc/ld.so.preload
 mount --rbind /dev dev
 mount -t proc proc proc
 mount -t tmpfs memory tmp
@@ -24,6 +25,8 @@ HOME=/tmp TMPDIR=/tmp setsid chroot . /linux.uml "$@"
 
 def _uml(image: Path, directory: Path) -> list[str]:
     shutil.copytree(image / "uml", directory, dirs_exist_ok=True)
+    subprocess.run([require_program("cc"), "-O2", "-shared", "-fPIC", "-Wl,-z,now", "-o", "xstate_padding.so",
+                    Path(__file__).resolve().with_name("xstate_padding.c")], cwd=directory, check=True)
     # Each process in the machine is also one on the host. The PID namespace ends them together.
     return ["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", _ENTER_UML, str(directory), "con=null",
             "con0=null,fd:1"]
