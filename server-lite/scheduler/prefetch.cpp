@@ -73,7 +73,8 @@ bool PrefetchGate::displaces(const PlaceWish& wish, const PlaceOption* option) c
 }
 
 std::vector<const model::Allocation*> PrefetchGate::updates_of(const cmd::Plan& plan) const {
-    if (!job_ || plan.placements().empty()) return {};
+    // While a new version waits for its dependencies, plans are for an earlier one, with other groups.
+    if (!job_ || plan.placements().empty() || plan.job_version() != job_->version()) return {};
     std::set<std::string_view> stopped, recovering_gangs;
     for (const auto& stop : plan.stops())
         if (const auto old = state_.alloc(stop.alloc_id()); old && is_update(*old, stop.reason()))
