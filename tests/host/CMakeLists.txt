@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Tests on a Debian 13 machine with systemd and only cgroup v2.
+# hypervisors.py compiles xstate_padding.c.
 function(drover_host_test name label script)
   drover_python_test(NAME host_${name} LABEL ${label} SCRIPT ${script} TIMEOUT 1200 PROCESSORS 2 ${ARGN})
 endfunction()

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/endpoints/node/node_claim.h"
 
+#include <google/protobuf/util/message_differencer.h>
+
 #include "base/clock.h"
 #include "model/node_instance.h"
 #include "proto/cluster/cluster.pb.h"
@@ -55,6 +57,26 @@ Status check_node_instance(const model::Node& registered, const std::string& ins
     if (!is_other_instance(registered, instance_id)) return {};
     return make_error(Code::NotFound, "node {} is registered by another agent at {}", registered.id(),
                       registered.http_addr());
+}
+
+bool placement_differs(const model::Node& a, const model::Node& b) {
+    auto drivers = [](const model::Node& n) {
+        std::map<std::string, std::pair<bool, bool>> out;
+        for (const auto& [name, d] : n.drivers()) out[name] = {d.detected(), d.healthy()};
+        return out;
+    };
+    auto storage = [](const model::Node& n) {
+        std::set<std::string> out;
+        for (const auto& [id, plugin] : n.csi_node_plugins())
+            if (plugin.healthy()) out.insert(id);
+        return out;
+    };
+    auto text_map = [](const auto& m) { return std::map<std::string, std::string>(m.begin(), m.end()); };
+    return a.datacenter() != b.datacenter() || a.name() != b.name() || a.node_class() != b.node_class() ||
+           a.node_pool() != b.node_pool() || text_map(a.attributes()) != text_map(b.attributes()) ||
+           text_map(a.meta()) != text_map(b.meta()) || drivers(a) != drivers(b) ||
+           a.host_volumes_size() != b.host_volumes_size() || storage(a) != storage(b) ||
+           !google::protobuf::util::MessageDifferencer::Equals(a.node_resources(), b.node_resources());
 }
 
 }  // namespace drover::server

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Detects two agents that use the same node ID, and accepts only one of them at a time (see
-// lib/model/node_instance.h). These checks have no side effects.
+// Compares a registration with the stored node. Of two agents that use the same node ID, only one is accepted
+// at a time (see lib/model/node_instance.h). These checks have no side effects.
 #pragma once
 #include <string>
 
@@ -26,5 +26,8 @@ Status check_node_claim(const model::Node& registered, const cluster::NodeRegist
 // Fails with NotFound if another agent instance has since registered as this node. That error makes the
 // caller register again.
 Status check_node_instance(const model::Node& registered, const std::string& instance_id);
+
+// Returns true if two registrations of a node differ in something that the scheduler reads.
+bool placement_differs(const model::Node& a, const model::Node& b);
 
 }  // namespace drover::server

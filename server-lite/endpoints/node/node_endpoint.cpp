@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Node service: what clients say and ask, and what operators do to nodes. A client proves itself by the
 // secret that it registered with.
-#include <google/protobuf/util/message_differencer.h>
-
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/uuid.h"
@@ -43,27 +41,6 @@ void fill(Replica& replica, const DutyRef<Heartbeats>& current_heartbeats, NodeH
     response.set_log_lineage(log_lineage(*state));
     if (const auto node = state->node(node_id))  // a restored state knows nothing of what the node said since
         response.set_given_up_index(std::max(node->last_missed_heartbeat_index(), state->restored));
-}
-
-// What the scheduler looks at has changed.
-bool placement_differs(const Node& a, const Node& b) {
-    auto drivers = [](const Node& n) {
-        std::map<std::string, std::pair<bool, bool>> out;
-        for (const auto& [name, d] : n.drivers()) out[name] = {d.detected(), d.healthy()};
-        return out;
-    };
-    auto storage = [](const Node& n) {
-        std::set<std::string> out;
-        for (const auto& [id, plugin] : n.csi_node_plugins())
-            if (plugin.healthy()) out.insert(id);
-        return out;
-    };
-    auto text_map = [](const auto& m) { return std::map<std::string, std::string>(m.begin(), m.end()); };
-    return a.datacenter() != b.datacenter() || a.name() != b.name() || a.node_class() != b.node_class() ||
-           a.node_pool() != b.node_pool() || text_map(a.attributes()) != text_map(b.attributes()) ||
-           text_map(a.meta()) != text_map(b.meta()) || drivers(a) != drivers(b) ||
-           a.host_volumes_size() != b.host_volumes_size() || storage(a) != storage(b) ||
-           !google::protobuf::util::MessageDifferencer::Equals(a.node_resources(), b.node_resources());
 }
 
 void node_register(Replica& replica, TokenResolver& resolver, const DutyRef<Heartbeats>& current_heartbeats,
