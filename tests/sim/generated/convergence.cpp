@@ -178,6 +178,26 @@ void check_evaluations(Cluster& cluster, User& user) {
     }
 }
 
+// Collects garbage, and once more if a lost allocation has to stay for its `stop_on_client_after`.
+void collect_garbage(Cluster& cluster, User& user) {
+    constexpr int kSelfStopSecondsMax =
+        130;  // of generated jobs, with their shutdown delays and kill timeouts
+    user.perform({"gc"});
+    cluster.wait(1);
+    if (cluster.state()->allocs.empty()) return;
+    cluster.state()->allocs.each([&](std::string_view, const AllocPtr& record) {
+        const auto& attempt = cluster.ledger.attempt(*record->alloc, *record->job);
+        const auto* group = model::find_group(*record->job, record->alloc.task_group());
+        cluster.ledger.check("purging leaves nothing",
+                             record->brief.client_status == model::kAllocClientLost &&
+                                 group->disconnect().stop_on_client_after() > 0,
+                             attempt.slot);
+    });
+    cluster.wait(kSelfStopSecondsMax);
+    user.perform({"gc"});
+    cluster.wait(1);
+}
+
 }  // namespace
 
 void check_convergence(Cluster& cluster, User& user) {
@@ -189,8 +209,7 @@ void check_convergence(Cluster& cluster, User& user) {
     cluster.ledger.note("all jobs are purged");
     for (const auto& job : all_jobs(cluster)) user.perform({"purge", {{"job", job->id()}}});
     settle(cluster, user, "purging leaves nothing");
-    user.perform({"gc"});
-    cluster.wait(1);
+    collect_garbage(cluster, user);
     const auto state = cluster.state();
     cluster.ledger.check(
         "purging leaves nothing", state->allocs.empty() && state->evals.empty() && state->deployments.empty(),
