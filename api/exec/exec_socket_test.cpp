@@ -38,6 +38,10 @@ struct Program {
         std::unique_lock lock(mutex);
         return changed.wait_for(lock, std::chrono::seconds(60), condition);
     }
+    std::vector<std::string> input() {
+        const std::lock_guard lock(mutex);
+        return seen;
+    }
     void emit(ports::ExecOutput output) {  // with the mutex held
         if (reading)
             std::thread([done = std::exchange(reading, nullptr), output] { done(output); }).detach();
@@ -104,12 +108,19 @@ class ExecSocketTest : public ::testing::Test {
             [this](const ports::ExecRequest& request) -> Result<std::unique_ptr<ports::ExecSession>> {
             if (request.command[0] == "ended")
                 return make_error(Code::FailedPrecondition, "task is not running.");
+            const std::lock_guard current(program_mutex_);
             std::lock_guard lock(program_->mutex);
             program_->command = request.command[0];
             program_->changed.notify_all();
             return std::unique_ptr<ports::ExecSession>(std::make_unique<FakeSession>(program_));
         };
         server_ = start(&node_);
+    }
+    // Gives the next session its own program, since the server may still hold the previous one.
+    void replace_program(std::deque<ports::ExecOutput> output = {}) {
+        const std::lock_guard current(program_mutex_);
+        program_ = std::make_shared<Program>();
+        program_->out = std::move(output);
     }
     std::unique_ptr<HttpServer> start(ports::NodePort* node) {
         HttpOptions options;
@@ -134,7 +145,7 @@ class ExecSocketTest : public ::testing::Test {
         return run(client_of(server), what, std::move(inputs));
     }
     std::string run(Client client, const ports::ExecRequest& what, std::vector<ports::ExecInput> inputs) {
-        program_ = std::make_shared<Program>();  // the server may let go of the one before only now
+        replace_program();
         boost::asio::io_context io;
         auto call = ExecCall::open(client, what, io);
         if (!call) return "!" + call.error().message();
@@ -159,6 +170,7 @@ class ExecSocketTest : public ::testing::Test {
 
     FakeCluster cluster_;
     FakeNode node_, other_;
+    std::mutex program_mutex_;  // orders the test's writes of `program_` before the server's reads
     std::shared_ptr<Program> program_ = std::make_shared<Program>();
     std::unique_ptr<HttpServer> server_;
 };
@@ -171,11 +183,11 @@ TEST_F(ExecSocketTest, InputOutputAndExitCode) {
 TEST_F(ExecSocketTest, SizesGoToTerminalsOnly) {
     EXPECT_EQ(run(*server_, request("cat"), {{.size = ports::WindowSize{24, 80}}, {.stdin_closed = true}}),
               "=7");
-    EXPECT_TRUE(program_->seen.empty());
+    EXPECT_TRUE(program_->input().empty());
     EXPECT_EQ(
         run(*server_, request("cat", true), {{.size = ports::WindowSize{24, 80}}, {.stdin_closed = true}}),
         "=7");
-    EXPECT_EQ(program_->seen, std::vector<std::string>{"24x80"});
+    EXPECT_EQ(program_->input(), std::vector<std::string>{"24x80"});
 }
 
 TEST_F(ExecSocketTest, ErrorsComeAsText) {
@@ -210,7 +222,7 @@ TEST_F(ExecSocketTest, PagesOfOtherSitesGetNoShell) {
 
 TEST_F(ExecSocketTest, ALostClientEndsTheProgramAlsoWhileItTakesNoInput) {
     for (const char* command : {"cat", "hold"}) {
-        program_ = std::make_shared<Program>();
+        replace_program();
         auto client = client_of(*server_);
         boost::asio::io_context io;
         auto call = ExecCall::open(client, request(command), io);
@@ -304,9 +316,9 @@ TEST_F(ExecSocketTest, ASlowReaderGetsTheWholeOutput) {
     std::vector<Reader> readers;
     for (const auto* server : {server_.get(), entry.get()})
         for (const size_t pieces : {10, 20, 50, 100, 200}) {  // some are more than the client's machine takes unread
-            program_ = std::make_shared<Program>();
-            for (size_t i = 0; i < pieces; ++i) program_->out.push_back({.stdout_bytes = std::string(10'000, 'x')});
-            program_->out.push_back({.stdout_closed = true, .exit_code = 7});
+            std::deque<ports::ExecOutput> output(pieces, {.stdout_bytes = std::string(10'000, 'x')});
+            output.push_back({.stdout_closed = true, .exit_code = 7});
+            replace_program(std::move(output));
             auto client = client_of(*server);
             auto call = ExecCall::open(client, request("cat"), io);
             ASSERT_TRUE(call) << call.error().message();
