@@ -34,6 +34,7 @@ class DrainMonitor {
             if (draining && !std::exchange(announced_, true))
                 line(fmt::format("Node {} drain strategy set", quoted(id_)));
             bool running = show(*allocs, draining);
+            if (draining) note_batch_work(*allocs, node.drain_strategy());
             if (called_off_) return fail(in_, "The drain was cancelled before all allocations had migrated");
             if (!draining && !std::exchange(completed_, true))
                 line(fmt::format("Drain complete for node {}", id_));
@@ -49,6 +50,7 @@ class DrainMonitor {
         bool migrating = false;
         bool stopping = false;
         std::string status;
+        bool awaited = false;
     };
     void line(std::string_view text) {
         in_.io.line(fmt::format("{}: {}", format_time(in_.io.clock()), text));
@@ -82,6 +84,20 @@ class DrainMonitor {
             running |= !ended && !stays;
         }
         return running;
+    }
+    // Names each batch allocation that the drain waits for. Standard output keeps Nomad's lines.
+    void note_batch_work(const std::vector<model::Allocation>& allocs, const model::DrainStrategy& drain) {
+        if (drain.deadline() < 0) return;
+        for (const auto& alloc : allocs) {
+            if (!model::runs_to_completion(alloc.job().type()) || model::terminal(alloc) ||
+                alloc.desired_transition().migrate() || std::exchange(seen_[alloc.id()].awaited, true))
+                continue;
+            const auto limit = drain.deadline() == 0
+                                   ? "; the drain has no deadline"
+                                   : ", at most until " + format_time(drain.force_deadline());
+            in_.io.warn_line(fmt::format("Waiting for batch allocation {} ({:.8}) to finish{}", alloc.name(),
+                                         alloc.id(), limit));
+        }
     }
 
     Invocation& in_;

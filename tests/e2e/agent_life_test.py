@@ -220,6 +220,15 @@ client {{
             left = stays.get(f"/v1/node/{node}")
             self.assertEqual((left["SchedulingEligibility"], left["DrainStrategy"]), ("ineligible", None))
 
+    def test_a_drain_names_the_batch_work_that_it_waits_for(self) -> None:
+        with Agent() as agent:
+            agent.run_job(job("long", [task()], kind="batch"))
+            alloc = agent.wait_running("long", 1)[0]
+            drain = agent.cli("node", "drain", "-enable", "-deadline", "5s", alloc["NodeID"])
+            self.assertRegex(drain.stderr, rf"\AWaiting for batch allocation long.g\[0\] \({alloc['ID'][:8]}\) "
+                                           r"to finish, at most until 2\S+\n\Z")
+            self.assertIn("All allocations on node", drain.stdout)
+
     def test_of_an_ordinary_user(self):
         """What needs root says so, the rest works without control groups."""
         nobody = 65534
