@@ -22,8 +22,8 @@ int64_t stop_limit(const model::Job& job, const model::TaskGroup& group, StopOpe
     return kind == StopOperation::Restart ? 1 : kNoStopLimit;
 }
 
-// Another task still runs, but this one may be the one that serves.
-bool has_stopped_task(const AllocRecord& record) {
+// Returns true if a task is paused, restarting, failed or not started yet. It may be the one that serves.
+bool has_task_down(const AllocRecord& record) {
     const auto& states = record.alloc->task_states();
     const auto is_pending = [&](const model::Task& task) {
         const auto found = states.find(task.name());
@@ -98,7 +98,7 @@ void StopBudget::add(const ServiceReplica& replica, const model::TaskGroup& grou
     const bool steady = serving && !(started_after_failure(*record.alloc) &&
                                      min_uptime(*record.alloc, operation_.now) < settle_time(group));
     if (serving) serving_.insert(id);
-    if (steady && !untried && !has_stopped_task(record)) proven_.insert(id);
+    if (steady && !untried && !has_task_down(record)) proven_.insert(id);
     if (deploying && record.brief.healthy.has_value()) unhealthy_ = replica;
 
     // Those that are to be drained must not wait for each other.
