@@ -6,6 +6,7 @@ ended while nobody watched are reported truthfully; at the end nothing is left.
 import contextlib
 import http.client
 import os
+import re
 import signal
 import sys
 import unittest
@@ -14,6 +15,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from drover import Agent, Failure, job, process_start, stat_fields, task, wait_for  # noqa: E402
 
 TASKS_EACH = 25
+# On older kernels, a shim that is not the task's parent gets the status only until init has reaped the task.
+PIDFD_HAS_EXIT_STATUS = [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] >= [6, 15]
 # One line per 10 ms. On USR1: a last line and exit code 7; on USR2 die of SIGKILL.
 WRITER = r"""
 $| = 1; my $i = 0; my $end = 0;
@@ -278,7 +281,10 @@ class Survival(unittest.TestCase):
 
     def test_10_ended_while_away(self):
         """Tasks that exit or die of a signal while agent and plugins are dead: their codes, and their last lines."""
-        ended, died = self.allocs[::TASKS_EACH], self.allocs[1::TASKS_EACH]  # one of each driver
+        # Of each driver, two tasks whose shims test_07 has replaced, and two that have their first shims.
+        adopted = self.allocs[::TASKS_EACH] + self.allocs[1::TASKS_EACH]
+        ended = self.allocs[::TASKS_EACH] + self.allocs[3::TASKS_EACH]
+        died = self.allocs[1::TASKS_EACH] + self.allocs[4::TASKS_EACH]
         pids = {a["ID"]: self.pid_of(a) for a in ended + died}
         self.agent.kill9()
         self.kill(r"drover-driver-")
@@ -292,6 +298,9 @@ class Survival(unittest.TestCase):
                              and x["ClientStatus"] == "failed" and x)
             events = alloc["TaskStates"]["w"]["Events"]
             terminated = [(e["ExitCode"], e["Signal"]) for e in events if e["Type"] == "Terminated"]
+            if a in adopted and not PIDFD_HAS_EXIT_STATUS and terminated == [(-1, 0)]:
+                self.assertIn("exit status is unknown", str(events))
+                continue
             self.assertEqual(terminated, [(7, 0) if a in ended else (137, 9)], events)
         for a in ended:
             text = b"".join(read(path) for path in self.agent.log_files(a["ID"], "w"))
