@@ -1,26 +1,46 @@
 # SPDX-License-Identifier: Apache-2.0
-# A JVM in a container: Java's own object registry, so that nothing has to be downloaded. A program of yours comes as
-# jar_path, or as class and class_path. The heap is derived from the memory.
-job "registry" {
-  group "registry" {
+# A web server in a JVM. Java 11 and later can run a source file, so nothing has to be downloaded. For your own program,
+# set jar_path, or class and class_path. The driver derives the heap size from the memory.
+job "hello-java" {
+  group "hello-java" {
     network {
-      port "rmi" {}
+      port "http" {}
     }
 
-    task "registry" {
+    task "hello-java" {
       driver = "java"
 
       config {
-        class       = "sun.rmi.registry.RegistryImpl"
+        class       = "local/Hello.java"
         jvm_options = ["-XX:+UseSerialGC"]
-        args        = ["${NOMAD_PORT_rmi}"]
+        args        = ["${NOMAD_PORT_http}"]
+      }
+
+      template {
+        destination = "local/Hello.java"
+        data        = <<-EOT
+          import com.sun.net.httpserver.HttpServer;
+          import java.net.InetSocketAddress;
+
+          public class Hello {
+            public static void main(String[] args) throws Exception {
+              var server = HttpServer.create(new InetSocketAddress(Integer.parseInt(args[0])), 0);
+              server.createContext("/", exchange -> {
+                exchange.sendResponseHeaders(200, 0);
+                exchange.getResponseBody().write("Hello from Java\n".getBytes());
+                exchange.close();
+              });
+              server.start();
+            }
+          }
+        EOT
       }
 
       kill_signal = "SIGTERM"
 
       resources {
         cpu    = 100
-        memory = 128
+        memory = 256
       }
     }
   }

@@ -175,14 +175,14 @@ std::optional<SuiteConfig> bundled_config(const std::string& plugin, bool has_cg
         out.ending = task(
             {{"command", "/bin/sh"}, {"args", Value::List{"-c", "echo drover-check; sleep 0.3; exit 3"}}});
     } else if (plugin == "java") {
-        // Java's own object registry, at a port that is free; it ends by itself when its port is no number.
-        auto registry = [&](const char* port) {
-            return task({{"class", "sun.rmi.registry.RegistryImpl"},
+        // keytool is part of every Java runtime. It waits forever for input from a new pseudoterminal.
+        auto read_with_keytool = [&](const char* file) {
+            return task({{"class", "sun.security.tools.keytool.Main"},
                          {"jvm_options", Value::List{"--show-version", "-XX:+UseSerialGC"}},
-                         {"args", Value::List{port}}});
+                         {"args", Value::List{"-printcertreq", "-file", file}}});
         };
-        out.running = registry("0");
-        out.ending = registry("x");
+        out.running = read_with_keytool("/dev/ptmx");
+        out.ending = read_with_keytool("/nonexistent");
         out.ending->exit_code = 1;
         out.ending->stdout_text = "Runtime Environment";
         return out;
