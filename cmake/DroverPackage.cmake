@@ -74,6 +74,7 @@ install(FILES ${packaging}/doc/lintian-overrides DESTINATION share/lintian/overr
 
 set(CPACK_PROJECT_CONFIG_FILE ${CMAKE_CURRENT_LIST_DIR}/package_components.cmake)
 set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_LIST_DIR}/package_dependencies.cmake)
+set(CPACK_POST_BUILD_SCRIPTS ${CMAKE_CURRENT_LIST_DIR}/package_size.cmake)
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_CONTACT "The drover authors <drover@example.org>")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "Workload orchestrator with driver plugins, compatible with Nomad")

@@ -52,7 +52,7 @@ def test_debian(suite: str, scratch: Path) -> None:
     apt = (str(ENTER_ROOT), str(root), "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "--quiet")
     run(*apt, "update", "--error-on=any")
     run(*apt, "install", "--yes", "--no-install-recommends", f"/{PACKAGE}")
-    check(f"package_{suite}", "installed_test.py", root, "Package", "Upgrade")
+    check(f"package_{suite}", "installed_test.py", root, "DebianPackage", "Upgrade")
 
 
 def test_rhel9(scratch: Path) -> None:

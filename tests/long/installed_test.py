@@ -191,6 +191,15 @@ class Package(WithDependencies):
         self.inside("drover", "config", "validate", "/usr/share/drover/container.hcl")
 
 
+class DebianPackage(Package):
+    def test_the_installed_size_counts_no_link_as_a_copy(self) -> None:
+        unpacked = self.scratch()
+        self.inside("dpkg-deb", "--extract", f"/{PACKAGE}", unpacked)
+        actual_kib = sum(path.lstat().st_size for path in unpacked.rglob("*")) / 1024
+        stated_kib = int(self.inside("dpkg-deb", "--field", f"/{PACKAGE}", "Installed-Size"))
+        self.assertAlmostEqual(stated_kib / actual_kib, 1, delta=0.05)
+
+
 class Rpm(Package):
     def test_its_dependencies_name_no_library_but_glibc(self) -> None:
         required = self.inside("rpm", "--query", "--package", "--requires", f"/{RPM}").splitlines()
