@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "model/node_faults.h"
 #include "model/runs.h"
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/state/runs.h"
@@ -95,6 +96,10 @@ void Observer::observe_allocs(const State& state) {
         const bool drained = alloc.desired_transition().migrate() || (node && node->has_drain_strategy());
         attempt.stop_allowed |= (drained && !before) || alloc.desired_status() == model::kAllocDesiredEvict;
         attempt.stop_allowed |= is_on_evacuated_gpu(state, *record);
+        for (const auto& client : cluster_.clients)  // the servers may place work before they learn of it
+            attempt.stop_allowed |= client.node().id() == alloc.node_id() &&
+                                    client.node().attributes().contains(model::kEvacuatedDevices) &&
+                                    serves_on_gpu(*record, "gpu-0");
         if (record->brief.client_terminal && status != model::kAllocClientLost && attempt.reported_at == 0)
             attempt.reported_at = alloc.modify_time();
         if (!before || before->brief.client_status != status ||

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/events.h"
 #include "jobspec/job.h"
-#include "model/node_faults.h"
 #include "model/template_restart.h"
 #include "proto/cluster/dispatch.pb.h"
 #include "proto/cluster/rollouts.pb.h"
@@ -313,9 +312,7 @@ bool User::change_node(const Step& step) {
     if (step.verb == "partition" || step.verb == "reconnect")
         return client.set_partitioned(step.verb == "partition");
     if (step.verb.ends_with("-volume")) return client.set_volume_hung(step.verb == "hang-volume");
-    // The servers may learn of an evacuation only when it is over, and after they have placed more work.
-    if (step.verb == "evacuate-gpu" ||
-        (step.verb == "repair-hardware" && node.attributes().contains(model::kEvacuatedDevices)))
+    if (step.verb == "evacuate-gpu")
         for (auto& [id, attempt] : ledger_.attempts)
             if (const auto record = cluster_.state()->alloc(id); record && attempt.node == node.name())
                 attempt.stop_allowed |= serves_on_gpu(*record, "gpu-0");
