@@ -2,6 +2,7 @@
 // What happens by itself: containers end, images and containers are cleaned up.
 #include <sys/stat.h>
 
+#include <csignal>
 #include <set>
 
 #include "base/clock.h"
@@ -17,6 +18,7 @@ namespace {
 // How long an exit waits for the end of its log. A reader that has gone must not hold it for ever.
 constexpr int64_t kDrainNs = 10 * kSecond;
 constexpr int64_t kStateSettleNs = 2 * kSecond;  // between a die event and the state that follows
+constexpr int64_t kLateOomNs = 500 * kMillisecond;  // between an exit and a late report of its cause
 constexpr int64_t kNomadCheckNs = kMinute;
 constexpr const char* kNomadAdvice =
     "set gc { dangling_containers { enabled = false } } in Nomad's docker plugin";
@@ -72,6 +74,9 @@ void DockerDriver::look(Core& core, const TaskPtr& task) {
                           .error = fmt::format("its container {} was created but never started", info->id)},
                          unix_now());
     sdk::ExitResult result = exit_of(*info);
+    // The daemon marks a container as OOM-killed only if containerd has reported that before the exit.
+    if (result.signal == SIGKILL && !result.oom_killed && info->finished_ns != 0)
+        result.oom_killed = core.engine->has_oom_event(info->id, info->finished_ns + kLateOomNs).value_or(false);
     if (info->status == "removing" && result.exit_code != 0) result.error = removed_externally(info->id);
     set_ended(core, task, std::move(result), info->finished_ns ? info->finished_ns : unix_now());
 }

@@ -21,6 +21,7 @@ constexpr int kApiMinorMax = 44;  // docker 29 speaks nothing older
 constexpr int kEndpointMacMinor = 44;  // from here on a MAC address belongs to an endpoint
 constexpr int kSeccompBuiltinMinor = 42;  // and the daemon's own seccomp profile has a name
 constexpr int64_t kCallNs = 30 * kSecond;
+constexpr int64_t kEventQueryNs = 5 * kSecond;
 constexpr int64_t kSlowCallNs = 2 * kMinute;  // create, start, remove: the daemon waits for disks
 constexpr size_t kAnswerMax = 64 << 20;
 constexpr std::string_view kDaemon = "docker daemon";  // before errors that are not its own words
@@ -451,6 +452,16 @@ Result<ExecInfo> Engine::inspect_exec(const std::string& exec_id) {
     return ExecInfo{.ended = !bool_at(answer, "Running") && code && code->is_number(),
                     .exit_code = static_cast<int32_t>(int_at(answer, "ExitCode")),
                     .pid = int_at(answer, "Pid")};
+}
+
+Result<bool> Engine::has_oom_event(const std::string& id, int64_t until_ns) {
+    const json filters{{"type", {"container"}}, {"container", {id}}, {"event", {"oom"}}};
+    DROVER_TRY(const std::string events,
+               call({.url = fmt::format("/events?since=1&until={}.{:09}&filters={}", until_ns / kSecond,
+                                        until_ns % kSecond,
+                                        http::escape_segment(dump_json_or_throw(filters)))},
+                    kEventQueryNs));
+    return !events.empty();
 }
 
 // --- streams

@@ -4,6 +4,7 @@
 (registry with and without credentials, archive), how its arrival is shown, health checks, GPUs, and what a start that
 fails leaves. Skipped where no dockerd can run, but not on CI.
 """
+import contextlib
 import os
 import shutil
 import signal
@@ -16,7 +17,7 @@ import urllib.parse
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from docker_test import ONCE, Registry, docker_task, events, log_text, plugin, plugin_pid, run_to, wait_driver  # noqa: E402
 from dockerd import IMAGE, Dockerd, Proxy, Relay, busybox_root, missing  # noqa: E402
-from drover import BUILD, Agent, free_ports, job, task, wait_for  # noqa: E402
+from drover import BUILD, Agent, free_ports, job, stat_fields, task, wait_for  # noqa: E402
 
 DEVICES = os.path.join(BUILD, "lib", "drover", "test-plugins", "drover-device-mock")
 
@@ -273,6 +274,27 @@ plugin "mock" {
         run_to(self.agent, "traced", "complete", runtime="traced")
         with open(os.path.join(self.daemon.toolkit, "traced")) as f:
             self.assertIn(" create ", f.read())
+
+    def test_an_oom_kill_is_reported_if_the_daemon_hears_of_the_exit_first(self) -> None:
+        """A containerd shim that gets no CPU finds both events waiting, and sends them in either order."""
+        count = 10
+        greedy = docker_task(args=["-c", "trap 'exec tail /dev/zero' USR1; echo ready; while :; do sleep 0.2; done"])
+        greedy["Resources"] = {"CPU": 1, "MemoryMB": 16}
+        self.agent.run_job(job("greedy", [greedy], kind="batch", count=count, **ONCE))
+        allocs = [alloc["ID"] for alloc in self.agent.wait_running("greedy", count)]
+        wait_for("the signal handlers", lambda: all(log_text(self.agent, alloc) for alloc in allocs))
+        pids = [self.daemon.api("GET", f"/containers/t-{alloc}/json")["State"]["Pid"] for alloc in allocs]
+        with contextlib.ExitStack() as paused:
+            for pid in pids:
+                shim = int(stat_fields(pid)[1])
+                os.kill(shim, signal.SIGSTOP)
+                paused.callback(os.kill, shim, signal.SIGCONT)
+                os.kill(pid, signal.SIGUSR1)
+            wait_for("the kills", lambda: all(stat_fields(pid)[0] == "Z" for pid in pids))
+        ended = self.agent.wait_status("greedy", "failed", count)
+        self.assertEqual([event["Details"]["oom_killed"] for alloc in ended
+                          for event in alloc["TaskStates"]["t"]["Events"] if event["Type"] == "Terminated"],
+                         ["true"] * count)
 
     # -- what a failed start leaves ------------------------------------------------------------------------------------
 
