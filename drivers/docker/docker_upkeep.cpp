@@ -76,7 +76,8 @@ void DockerDriver::look(Core& core, const TaskPtr& task) {
     sdk::ExitResult result = exit_of(*info);
     // The daemon marks a container as OOM-killed only if containerd has reported that before the exit.
     if (result.signal == SIGKILL && !result.oom_killed && info->finished_ns != 0)
-        result.oom_killed = core.engine->has_oom_event(info->id, info->finished_ns + kLateOomNs).value_or(false);
+        result.oom_killed =
+            core.engine->has_oom_event(info->id, info->finished_ns + kLateOomNs).value_or(false);
     if (info->status == "removing" && result.exit_code != 0) result.error = removed_externally(info->id);
     set_ended(core, task, std::move(result), info->finished_ns ? info->finished_ns : unix_now());
 }

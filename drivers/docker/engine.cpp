@@ -456,11 +456,11 @@ Result<ExecInfo> Engine::inspect_exec(const std::string& exec_id) {
 
 Result<bool> Engine::has_oom_event(const std::string& id, int64_t until_ns) {
     const json filters{{"type", {"container"}}, {"container", {id}}, {"event", {"oom"}}};
-    DROVER_TRY(const std::string events,
-               call({.url = fmt::format("/events?since=1&until={}.{:09}&filters={}", until_ns / kSecond,
-                                        until_ns % kSecond,
-                                        http::escape_segment(dump_json_or_throw(filters)))},
-                    kEventQueryNs));
+    DROVER_TRY(
+        const std::string events,
+        call({.url = fmt::format("/events?since=1&until={}.{:09}&filters={}", until_ns / kSecond,
+                                 until_ns % kSecond, http::escape_segment(dump_json_or_throw(filters)))},
+             kEventQueryNs));
     return !events.empty();
 }
 

@@ -120,7 +120,7 @@ class Engine {
     // Measures the writable layer, the anonymous volumes and the log. The daemon must be on this machine.
     Result<FileUsage> disk_usage(const std::string& id);
     Status kill(const std::string& id, const std::string& signal);  // FailedPrecondition when it does not run
-    // Returns true if the daemon's recent events include an OOM kill in the container. Waits until `until_ns`.
+    // Returns true if the daemon reports an OOM kill in the container by `until_ns`, for which it waits.
     Result<bool> has_oom_event(const std::string& id, int64_t until_ns);
     Status remove(const std::string& id);  // with force and its anonymous volumes; gone is Ok
     // Those that have all the labels: "key" or "key=value".

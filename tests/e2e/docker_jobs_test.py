@@ -17,7 +17,7 @@ import urllib.parse
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from docker_test import ONCE, Registry, docker_task, events, log_text, plugin, plugin_pid, run_to, wait_driver  # noqa: E402
 from dockerd import IMAGE, Dockerd, Proxy, Relay, busybox_root, missing  # noqa: E402
-from drover import BUILD, Agent, free_ports, job, stat_fields, task, wait_for  # noqa: E402
+from drover import BUILD, Agent, job, stat_fields, task, wait_for  # noqa: E402
 
 DEVICES = os.path.join(BUILD, "lib", "drover", "test-plugins", "drover-device-mock")
 
