@@ -31,6 +31,11 @@ SHELL = ("cd $NOMAD_TASK_DIR; trap 'exit 3' INT TERM; trap 'echo hup' HUP; /bin/
 IDENTITY = ("/bin/busybox grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/status; /bin/busybox ls /; "
             "/bin/busybox grep -v ^0: /proc/self/cgroup; echo $NOMAD_ALLOC_ID; "
             "for n in ipc mnt net pid; do /bin/busybox readlink /proc/self/ns/$n; done")
+JAVA_LISTENER = """class Listen {
+    public static void main(String[] args) throws Exception {
+        for (var server = new java.net.ServerSocket(1099); ; ) server.accept().close();
+    }
+}"""
 
 
 def shell_job(driver: str, case: str, user: str = "", **group: Any) -> Any:
@@ -301,9 +306,10 @@ class AdoptedTasks(MovingNode):
         cluster.clients[0].replace_config("chroot_env {", chroot)
         self.use(cluster)
         self.api.run_job(job("jvm", [task("jvm", "java", KillSignal="SIGTERM", Resources={"CPU": 100, "MemoryMB": 256},
-                                          Config={"class": "sun.rmi.registry.RegistryImpl", "args": ["1099"]})]))
+                                          Templates=[{"DestPath": "local/Listen.java", "EmbeddedTmpl": JAVA_LISTENER}],
+                                          Config={"class": "local/Listen.java"})]))
         self.api.wait_running("jvm", 1)
-        wait_for("the registry", lambda: socket.create_connection(("127.0.0.1", 1099))).close()
+        wait_for("the listener", lambda: socket.create_connection(("127.0.0.1", 1099))).close()
         [pid] = self.pids("jvm")
         self.move_server()
         self.node.stop()
@@ -313,7 +319,7 @@ class AdoptedTasks(MovingNode):
         self.assertEqual(self.pids("jvm"), {pid})
         self.node.cli("alloc", "restart", self.alloc_id("jvm"))
         self.assertEqual(self.exit_codes("jvm"), [143])
-        wait_for("the new registry", lambda: socket.create_connection(("127.0.0.1", 1099))).close()
+        wait_for("the new listener", lambda: socket.create_connection(("127.0.0.1", 1099))).close()
         self.assertFalse(runs(pid))
         [pid] = self.pids("jvm")
         mounts = Path(f"/proc/{pid}/mounts").read_text().splitlines()
