@@ -13,7 +13,7 @@ import unittest
 import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import DROVER, Agent, ApiError, free_ports, job, task, wait_for  # noqa: E402
+from drover import DROVER, Agent, ApiError, event_types, free_ports, job, task, wait_for  # noqa: E402
 
 
 class AgentLife(unittest.TestCase):
@@ -269,7 +269,7 @@ client {{
             state = agent.get(f"/v1/allocation/{alloc['ID']}")["TaskStates"]["t"]
             self.assertEqual(state["Restarts"], 1)
             self.assertTrue(state["Failed"])
-            types = [e["Type"] for e in state["Events"]]
+            types = event_types(state)
             self.assertEqual(types, ["Received", "Task Setup", "Started", "Terminated", "Restarting", "Started",
                                      "Terminated", "Not Restarting"])
             self.assertEqual([e["ExitCode"] for e in state["Events"] if e["Type"] == "Terminated"], [3, 3])

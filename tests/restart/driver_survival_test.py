@@ -19,7 +19,7 @@ import dockerd  # noqa: E402
 import driver_guest  # noqa: E402
 import guest  # noqa: E402
 import microvm  # noqa: E402
-from drover import BUILD, Agent, free_ports, job, process_start, task, wait_for  # noqa: E402
+from drover import BUILD, Agent, event_types, free_ports, job, process_start, task, wait_for  # noqa: E402
 from image_builder import busybox_image  # noqa: E402
 from image_registry import ImageRegistry  # noqa: E402
 
@@ -52,7 +52,7 @@ CONTAINER = """
 i=0; while [ ! -e /alloc/data/do ]; do echo line $i; i=$((i+1)); usleep 50000; done; echo last
 grep -q exit /alloc/data/do && exit 7; exec tail /dev/zero
 """
-BOOT_SECONDS = 120
+BOOT_SECONDS = 600  # in tests/host, the guests are emulated inside another virtual machine
 NO_RESTART = {"RestartPolicy": {"Attempts": 0, "Mode": "fail", "Interval": 60 * 10**9, "Delay": 10**9},
               "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
 DRIVERS = ("java", "qemu", "docker", "oci", "microvm")
@@ -208,8 +208,8 @@ plugin "docker" {{
             wait_for(f"the main task of {name} started", lambda: self.state(name)["State"] != "pending")
             state = self.state(name)
             self.assertEqual((state["State"], state["Restarts"]), ("running", 0))
-            events = [e["Type"] for e in state["Events"]
-                      if e["Type"] != "Driver" or name not in ("oci-exit", "microvm-exit")]  # their pulls
+            events = [kind for kind in event_types(state)
+                      if kind != "Driver" or name not in ("oci-exit", "microvm-exit")]  # their pulls
             self.assertEqual(events, ["Received", "Task Setup", "Started"], name)
         self.assertEqual(self.pids(), pids, "task pids changed")
         before = {name: self.count(name) for name in self.allocs if name not in SILENT}
@@ -286,7 +286,8 @@ plugin "docker" {{
         plugins = self.plugin_pids()
         self.agent.kill9()
         self.kill_plugins(plugins)
-        for name, (pid, start) in pids.items():
+        # Last, because an emulated guest fills its memory slowly while it shares a CPU with the other tasks.
+        for name, (pid, start) in sorted(pids.items(), key=lambda item: item[0] == "qemu-oom"):
             def ended(pid=pid, start=start):
                 return process_start(pid) != start
             if name.endswith("-kill"):
@@ -317,8 +318,8 @@ plugin "docker" {{
             alloc = self.agent.wait_running(job_id, 1, 60)[0]
             address, port = wait_for("the port", lambda: self.port_of(alloc["ID"]))
             wait_for(f"{name} listens", lambda: socket.create_connection((address, port), 5).close() is None, 60)
-            events = self.agent.get(f"/v1/allocation/{alloc['ID']}")["TaskStates"][job_id]["Events"]
-            self.assertEqual([e["Type"] for e in events if e["Type"] != "Driver"], ["Received", "Task Setup", "Started"])
+            events = event_types(self.agent.get(f"/v1/allocation/{alloc['ID']}")["TaskStates"][job_id])
+            self.assertEqual([kind for kind in events if kind != "Driver"], ["Received", "Task Setup", "Started"])
             self.agent.cli("job", "stop", "-detach", job_id)
             wait_for(f"{name} being stopped", lambda: any(e["Type"] == "Killing" for e in self.agent.get(
                 f"/v1/allocation/{alloc['ID']}")["TaskStates"][job_id]["Events"]))

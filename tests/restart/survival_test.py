@@ -12,7 +12,7 @@ import sys
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, Failure, job, process_start, stat_fields, task, wait_for  # noqa: E402
+from drover import Agent, Failure, event_types, job, process_start, stat_fields, task, wait_for  # noqa: E402
 
 TASKS_EACH = 25
 # On older kernels, a shim that is not the task's parent gets the status only until init has reaped the task.
@@ -164,8 +164,7 @@ class Survival(unittest.TestCase):
             for name, state in alloc["TaskStates"].items():
                 self.assertEqual(state["State"], "running", name)
                 self.assertEqual(state["Restarts"], 0)
-                self.assertEqual([e["Type"] for e in state["Events"]],
-                                 ["Received", "Task Setup", "Started"], f"{a['ID']}: events")
+                self.assertEqual(event_types(state), ["Received", "Task Setup", "Started"], f"{a['ID']}: events")
         self.assertEqual(self.pids(), pids, "task pids changed")
 
         before = self.line_counts()
@@ -270,7 +269,7 @@ class Survival(unittest.TestCase):
                 wait_for("the agent's end", lambda: self.agent.process.poll() is not None)
                 self.agent.start()
                 alloc = self.agent.wait_running(name, 1)[0]
-                events = [e["Type"] for e in alloc["TaskStates"]["t"]["Events"]]
+                events = event_types(alloc["TaskStates"]["t"])
                 self.assertEqual(events, ["Received", "Task Setup", "Started"], name)
                 self.agent.wait_processes("^/bin/sleep 3600", 1)
                 self.check_all_well(pids)

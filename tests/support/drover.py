@@ -416,6 +416,12 @@ def job(job_id, tasks, kind="service", count=1, **group):
     return {"ID": job_id, "Name": job_id, "Type": kind, "Datacenters": ["dc1"], "TaskGroups": [base]}
 
 
+def event_types(state):
+    """Returns the types of a task's events, without the notices of slow steps that a busy machine adds."""
+    return [event["Type"] for event in state["Events"]
+            if event["Type"] != "Task Setup" or not event["DisplayMessage"].startswith("Waiting for ")]
+
+
 def stat_fields(pid):
     """/proc/PID/stat from the state on (field 3 of proc(5)); None when the process is gone."""
     try:
