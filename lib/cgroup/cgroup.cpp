@@ -196,6 +196,18 @@ Status apply_io_weight_v2(const std::string& root, const std::string& dir, uint6
     return {};
 }
 
+// Sets a limit of a controller that a host may lack.
+Status set_optional_v2(const std::string& dir, std::string_view controller, std::string_view limit,
+                       std::string_view value) {
+    const auto file = fmt::format("{}/{}.{}", dir, controller, limit);
+    Status done = set(file, value);
+    if (done || done.error().code() != Code::NotFound || !path_exists(dir)) return done;
+    return make_error(
+        Code::FailedPrecondition,
+        "the {} cgroup controller is not available, so {} cannot be set; run `drover doctor` on the node",
+        controller, file);
+}
+
 Status apply_v2(const std::string& root, const std::string& dir, const Limits& limits) {
     if (limits.cpu_shares) {
         // As in systemd, v1's default of 1024 shares corresponds to v2's default weight of 100.
@@ -207,8 +219,8 @@ Status apply_v2(const std::string& root, const std::string& dir, const Limits& l
         DROVER_CHECK(set(dir + "/cpu.max",
                          fmt::format("{} {}", bytes_or_max(quota), limits.cpu_period_us.value_or(100000))));
     }
-    if (!limits.cpuset_mems.empty()) DROVER_CHECK(set(dir + "/cpuset.mems", limits.cpuset_mems));
-    if (!limits.cpuset_cpus.empty()) DROVER_CHECK(set(dir + "/cpuset.cpus", limits.cpuset_cpus));
+    if (!limits.cpuset_mems.empty()) DROVER_CHECK(set_optional_v2(dir, "cpuset", "mems", limits.cpuset_mems));
+    if (!limits.cpuset_cpus.empty()) DROVER_CHECK(set_optional_v2(dir, "cpuset", "cpus", limits.cpuset_cpus));
     if (limits.memory_limit_bytes)
         DROVER_CHECK(set(dir + "/memory.max", bytes_or_max(*limits.memory_limit_bytes)));
     if (limits.memory_soft_bytes)
@@ -218,7 +230,7 @@ Status apply_v2(const std::string& root, const std::string& dir, const Limits& l
         Status done = set(dir + "/memory.swap.max", bytes_or_max(*limits.memory_swap_bytes));
         if (!done && done.error().code() != Code::NotFound) return done;  // a kernel without swap accounting
     }
-    if (limits.pids_max) DROVER_CHECK(set(dir + "/pids.max", std::to_string(*limits.pids_max)));
+    if (limits.pids_max) DROVER_CHECK(set_optional_v2(dir, "pids", "max", std::to_string(*limits.pids_max)));
     if (limits.io_weight) DROVER_CHECK(apply_io_weight_v2(root, dir, *limits.io_weight));
     return {};
 }

@@ -187,6 +187,16 @@ TEST_F(FakeV2, NamesTheKnobThatIsMissing) {
     EXPECT_NE(applied.error().message().find("drover/a/pids.max"), std::string::npos);
 }
 
+TEST_F(FakeV2, NamesTheControllerThatIsMissing) {
+    Limits limits;
+    limits.cpuset_cpus = "0";
+    const auto group = Cgroup::create("drover/a", limits, layout_);
+    ASSERT_FALSE(group);
+    EXPECT_NE(group.error().message().find("the cpuset cgroup controller is not available"),
+              std::string::npos)
+        << group.error().message();
+}
+
 TEST_F(FakeV2, ReadsStats) {
     auto group = Cgroup::create("drover/a", {}, layout_);
     ASSERT_TRUE(group);
