@@ -268,5 +268,18 @@ TEST(JobHealthBeforeScheduling, IsPending) {
     EXPECT_EQ(list.jobs(0).health().status(), "pending");
 }
 
+TEST(PausedScheduling, IsAProblemUntilItResumes) {
+    const auto server = start(options(""));
+    for (const bool paused : {true, false}) {
+        SetSchedulerConfigRequest request;
+        request.mutable_config()->set_scheduler_algorithm("binpack");
+        request.mutable_config()->set_pause_eval_broker(paused);
+        ask<SetSchedulerConfigResponse>(server->port(), "Cluster.SetSchedulerConfig", request);
+        const auto found = ask<ProblemsResponse>(server->port(), "ClusterHealth.Problems", ListRequest());
+        EXPECT_EQ(std::ranges::count(found.list().problems(), "scheduling-paused", &cluster::Problem::kind),
+                  paused ? 1 : 0);
+    }
+}
+
 }  // namespace
 }  // namespace drover::server

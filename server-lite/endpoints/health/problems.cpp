@@ -328,6 +328,11 @@ ProblemVector find_region_problems(const State& state, const std::string& region
             .add("cluster-on-hold", kSeverityWarning,
                  "Nothing is scheduled or changed until the move from Nomad ends. Run: drover migrate status",
                  state.on_hold_since);
+    else if (state.config().pause_eval_broker())
+        ProblemSubject(out, region)
+            .add("scheduling-paused", kSeverityWarning,
+                 "Nothing is placed while the evaluation broker is paused. To resume, run: drover operator "
+                 "scheduler set-config -pause-eval-broker=false");
     return out;
 }
 
