@@ -111,7 +111,11 @@ Result<int> sbatch(Call& call) {
     if (!options.has("wait")) return kExitOk;
     RunWatcher watcher(call.io, job.client, {spec.id, {}});
     while (!watcher.run().ended()) DROVER_CHECK(watcher.update());
-    return exit_code_of(watcher.run());
+    const int code = exit_code_of(watcher.run());
+    // A script that never started has no output file to explain this.
+    if (code == kExitNoResult)
+        print_run_note(call.io, fmt::format("Job {} {}", run.number(), describe_run(watcher.run())));
+    return code;
 }
 
 }  // namespace drover::cli::slurm

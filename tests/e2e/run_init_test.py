@@ -59,6 +59,10 @@ class RunInit(unittest.TestCase):
         self.assertEqual(self.ended(number)["Status"], "cancelled")
         self.assertRegex((self.home / f"slurm-{number}.out").read_text(), r"\Asaved\ndrover: .* it was cancelled\n\Z")
 
+    def test_sbatch_explains_a_wait_that_ends_without_an_exit_code(self) -> None:
+        waited = self.shell("sbatch -Q --wait --wrap 'scancel $SLURM_JOB_ID; sleep 600' 2>&1 || echo $?")
+        self.assertRegex(waited, r"Job \d+ was cancelled.*\n125\Z")
+
     def test_the_agent_crashes_in_the_hooks(self) -> None:
         self.agent.kill9()
         self.agent.start(env={"DROVER_FAILPOINT": "before_intent"})  # after the init was installed
