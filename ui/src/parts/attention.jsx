@@ -7,53 +7,19 @@ import { to } from '../data/route.js';
 import { Ago, Card, Loading, Problem } from './basics.jsx';
 
 const PER_KIND_COLLAPSED = 3;
-const KINDS = {
-  'job-failed': 'Job failed',
-  'node-avoided': 'Node avoided',
-  'job-degraded': 'Job degraded',
-  'job-blocked': 'Job blocked',
+// Any other kind's title is its name as a phrase.
+const TITLES = {
   'run-failed': 'Last run failed',
-  'task-waiting': 'Task waiting',
   'template-failing': 'Template fails',
   'template-held': 'Template change held',
-  'drain-waiting': 'Drain waiting',
-  'launch-skipped': 'Launch skipped',
-  'check-failing': 'Check failing',
-  'deployment-failed': 'Deployment failed',
-  'deployment-paused': 'Deployment paused',
   'promotion-required': 'Awaiting promotion',
-  'node-down': 'Node down',
-  'node-silent': 'Node silent',
-  'node-missing': 'Node missing',
-  'drain-paused': 'Drain paused',
-  'volume-diverged': 'Volume diverged',
-  'disk-kept': 'Disk kept',
-  'disk-full': 'Disk full',
-  'disk-pressure': 'Disk pressure',
-  'runtime-unpatched': 'Runtime unpatched',
-  'device-unhealthy': 'Device unhealthy',
-  'node-check-failing': 'Node check failing',
   'gpu-overused': 'GPU overused',
   'gpus-released': 'GPUs released',
-  'volume-unavailable': 'Volume unavailable',
-  'device-not-released': 'Device not released',
-  'driver-unhealthy': 'Driver unhealthy',
-  'task-unreachable': 'Task unreachable',
-  'task-not-removed': 'Task not removed',
-  'task-orphaned': 'Task orphaned',
-  'clock-skew': 'Clock skew',
-  'server-unhealthy': 'Server unhealthy',
-  'server-not-renewed': 'Server not renewed',
-  'key-rotation-blocked': 'Key rotation blocked',
-  'region-unreachable': 'Region unreachable',
-  'certificate-expiring': 'Certificate expiring',
-  'backup-overdue': 'Backup overdue',
-  'cluster-on-hold': 'Cluster on hold',
 };
 
 const useProblems = () => usePolled('/v1/problems?namespace=*');
 const toneOf = (problem) => (problem.Severity === 'critical' ? 'bad' : 'warn');
-const titleOf = (problem) => KINDS[problem.Kind] ?? problem.Kind;
+const titleOf = ({ Kind }) => TITLES[Kind] ?? Kind[0].toUpperCase() + Kind.slice(1).replaceAll('-', ' ');
 
 function pageOf({ Kind, JobID, Namespace, AllocID, NodeID }) {
   if (Kind === 'deployment-failed' && AllocID) return to.alloc(AllocID);
