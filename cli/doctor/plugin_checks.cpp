@@ -190,7 +190,9 @@ void check_plugins(const Host& host, const PluginProbe& probe, Report& report) {
     for (const auto& plugin : probe.plugins) check_plugin(host, plugin, probe, report);
     for (const auto& [driver, ran] : probe.trial_tasks) report_trial_task(host, driver, ran, report);
     for (const auto& file : probe.external_files)
-        report.note("plugins", file + " is external and was not started; see `drover plugin status`");
+        report.note("plugins", file +
+                                   " is external, so doctor does not test it; for its state, run `drover "
+                                   "plugin status` here with an ACL token");
     if (!probe.unreadable_dir.empty())
         report.needs_root("plugins", "no permission to read " + probe.unreadable_dir);
     for (const auto& warning : probe.discovery_warnings)

@@ -94,7 +94,7 @@ class DrainMonitor {
                 continue;
             const auto limit = drain.deadline() == 0
                                    ? "; the drain has no deadline"
-                                   : ", at most until " + format_time(drain.force_deadline());
+                                   : "; the drain stops it at " + format_time(drain.force_deadline());
             in_.io.warn_line(fmt::format("Waiting for batch allocation {} ({:.8}) to finish{}", alloc.name(),
                                          alloc.id(), limit));
         }

@@ -226,7 +226,7 @@ client {{
             alloc = agent.wait_running("long", 1)[0]
             drain = agent.cli("node", "drain", "-enable", "-deadline", "5s", alloc["NodeID"])
             self.assertRegex(drain.stderr, rf"\AWaiting for batch allocation long.g\[0\] \({alloc['ID'][:8]}\) "
-                                           r"to finish, at most until 2\S+\n\Z")
+                                           r"to finish; the drain stops it at 2\S+\n\Z")
             self.assertIn("All allocations on node", drain.stdout)
 
     def test_of_an_ordinary_user(self):
