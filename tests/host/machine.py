@@ -91,7 +91,8 @@ class Machine:
         wait("the SSH server", lambda: running() and socket.create_connection((self.address, 22), 1)).close()
         self._start(self._ssh("-M", "-N", "-i", str(self._image / "key"), "-oBatchMode=yes", "-oIdentityAgent=none",
                               "-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null",
-                              "-oKexAlgorithms=curve25519-sha256"))
+                              "-oKexAlgorithms=curve25519-sha256",
+                              "-oServerAliveInterval=100"))  # commands fail 5 minutes after a kernel panic
         wait("the SSH connection", lambda: running() and (self.directory / "ssh").exists())
 
     def shut_down(self, action: str = "poweroff") -> None:

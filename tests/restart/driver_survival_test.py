@@ -49,9 +49,11 @@ nc -ll -p 7 -e sh & i=0
 while :; do echo line $i; i=$((i+1)); usleep 200000; done
 """
 CONTAINER = """
-i=0; while [ ! -e /alloc/data/do ]; do echo line $i; i=$((i+1)); usleep 50000; done; echo last
+i=0; while [ ! -e /alloc/data/do ]; do echo line $i; i=$((i+1)); PAUSE; done; echo last
 grep -q exit /alloc/data/do && exit 7; exec tail /dev/zero
 """
+# Pauses without a child process, because user-mode Linux can panic if a process is killed while it forks.
+ON_HOST_KERNEL = "exec 3<>/dev/ptmx" + CONTAINER.replace("PAUSE", "read -t 0.05 unused <&3")
 BOOT_SECONDS = 600  # in tests/host, the guests are emulated inside another virtual machine
 NO_RESTART = {"RestartPolicy": {"Attempts": 0, "Mode": "fail", "Interval": 60 * 10**9, "Delay": 10**9},
               "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
@@ -137,12 +139,13 @@ plugin "docker" {{
                 config = {"class": "Main", "class_path": "/alloc/data/classes",
                           "jvm_options": ["-XX:+UseSerialGC", "-Xmx48m", "-XX:MaxDirectMemorySize=2g"]}
             elif driver == "docker":
-                config = {"image": dockerd.IMAGE, "network_mode": "none", "command": "/bin/sh", "args": ["-c", CONTAINER]}
+                config = {"image": dockerd.IMAGE, "network_mode": "none", "command": "/bin/sh",
+                          "args": ["-c", ON_HOST_KERNEL]}
                 memory = 16
             elif driver == "oci":
-                config, memory = {"image": cls.image, "command": "/bin/sh", "args": ["-c", CONTAINER]}, 16
+                config, memory = {"image": cls.image, "command": "/bin/sh", "args": ["-c", ON_HOST_KERNEL]}, 16
             elif driver == "microvm":
-                config = {"image": cls.image, "args": ["sh", "-c", CONTAINER.replace("50000", "200000")]}
+                config = {"image": cls.image, "args": ["sh", "-c", CONTAINER.replace("PAUSE", "usleep 200000")]}
                 more = {"Networks": [{"Mode": "none"}]}
             else:
                 args = driver_guest.ARGS + (["-m", "1500"] if name == "qemu-oom" else [])  # more than it may use
