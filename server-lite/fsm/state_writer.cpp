@@ -212,7 +212,7 @@ std::string StateWriter::job_status(const model::Job& job) const {
         return std::string(stopped ? model::kJobStatusDead : model::kJobStatusRunning);
     bool any = false, live = false, stopping = false;
     s_.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
-        any = true;
+        any = any || !stores_results(s_) || !is_leftover(*record, job);
         live = !record->brief.terminal();
         stopping = stopping || !record->brief.client_terminal;
         return !live;

@@ -10,6 +10,7 @@
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/restore.h"
@@ -85,7 +86,7 @@ bool awaits_progress(const State& state, const model::Deployment& deployment, co
     const auto job = state.job(deployment.namespace_(), deployment.job_id());
     if (!job || !Fallback(state, job).good_version(name)) return false;
     return std::ranges::any_of(state.job_allocs(job->namespace_(), job->id()), [&](const AllocPtr& record) {
-        return record->alloc.task_group() == name &&
+        return record->alloc.task_group() == name && !is_leftover(*record, *job) &&
                (!record->brief.terminal() || lacks_successor(*record->alloc));
     });
 }

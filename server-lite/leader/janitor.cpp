@@ -41,8 +41,9 @@ bool disk_awaits_successor(const AllocRecord& record, const JobPtr& job, int64_t
 // An allocation cannot be collected while its client may run it or while rescheduling still needs it.
 bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cutoff) {
     if (!record.brief.client_terminal || record.brief.modify_time > cutoff) return false;
-    if (stopped_by_client_at(record, cutoff) > cutoff || disk_awaits_successor(record, job, cutoff))
-        return false;
+    if (stopped_by_client_at(record, cutoff) > cutoff) return false;
+    if (job && is_leftover(record, *job)) return true;
+    if (disk_awaits_successor(record, job, cutoff)) return false;
     if (job_over(job)) return true;
     const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
     if (!alloc.next_allocation().empty()) return true;

@@ -408,7 +408,8 @@ std::vector<IncompleteGang> recover_gangs(Work& work, Reconciled& wanted) {
     std::set<AllocPtr> orphans;  // held for a gang that the job no longer has
     work.state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         const auto gang = gang_of.empty() ? gang_of.end() : gang_of.find(record->alloc.task_group());
-        const bool member = gang != gang_of.end() && record->alloc->next_allocation().empty();
+        const bool member =
+            gang != gang_of.end() && record->alloc->next_allocation().empty() && !is_leftover(*record, job);
         if (member) gangs[gang->second].push_back(record);
         if (held_for_replacement(*record) && !(member && model::recovers_together(job, gang->first)))
             orphans.insert(record);

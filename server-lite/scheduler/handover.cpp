@@ -6,6 +6,7 @@
 #include "model/wire_fields.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/state/run_results.h"
 
@@ -100,7 +101,7 @@ const AllocRecord* unstarted_chain_end(const State& state, const AllocRecord& re
 
 bool expects_replacement(const State& state, const AllocRecord& record) {
     const auto job = state.job(record.brief.ns, record.brief.job_id);
-    if (!job || job->stop()) return false;
+    if (!job || job->stop() || is_leftover(record, *job)) return false;
     if (model::runs_to_completion(job->type()) && job->status() == model::kJobStatusDead) return false;
     if (record.brief.stop_reason == model::STOP_GANG_FAILED && job->type() == model::kJobTypeService)
         return record.alloc->next_allocation().empty();

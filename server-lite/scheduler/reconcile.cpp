@@ -9,6 +9,7 @@
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/gang_end.h"
 #include "server-lite/scheduler/run_controls.h"
+#include "server-lite/state/attempts.h"
 
 namespace drover::server {
 namespace {
@@ -94,7 +95,7 @@ class Reconciler {
             }
             Sorted& s = canary ? of.canaries : of.sorted;
             if ((lacks_successor(alloc) || detail::is_former_gang_member(*in_.job, *record)) &&
-                record->job->create_index() == in_.job->create_index()) {
+                !is_leftover(*record, *in_.job)) {
                 s.missed.emplace(id, record);
                 continue;
             }

@@ -7,6 +7,7 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
@@ -122,7 +123,7 @@ class IndexSelection {
         if (!group || index >= group->count()) return !record->brief.server_terminal;
         if (!is_closed(*group, index)) {
             const bool counts = !record->brief.terminal() || is_of_run(*in_.job, &summary_, *record);
-            const bool displaced = model::lacks_successor(*record->alloc);
+            const bool displaced = model::lacks_successor(*record->alloc) && !is_leftover(*record, *in_.job);
             const bool failed = record->brief.client_status == model::kAllocClientFailed;
             if (has_failed(*group, index) && !(failed && counts && record->alloc->next_allocation().empty() &&
                                                (displaced || !record->brief.server_terminal)))

@@ -69,6 +69,10 @@ bool may_be_stopping(const State& state, const AllocRecord& record) {
     return group && group->disconnect().stop_on_client_after() > 0;
 }
 
+bool is_leftover(const AllocRecord& record, const model::Job& job) {
+    return record.brief.terminal() && record.job && record.job->create_index() != job.create_index();
+}
+
 bool must_confirm_stop(const AllocRecord& record) {
     return record.brief.server_terminal && !record.brief.client_terminal &&
            record.brief.client_status != model::kAllocClientUnknown && is_irreplaceable(record) &&

@@ -23,6 +23,9 @@ bool must_confirm_stop(const AllocRecord& record);
 // Returns true for a lost allocation with `stop_on_client_after`. A purge leaves it to garbage collection,
 // because a new job of the same name must wait for it.
 bool may_be_stopping(const State& state, const AllocRecord& record);
+// Returns true for a terminal allocation of a purged job that had the name of `job`. `job` may have to wait
+// for it, but neither replaces nor counts it.
+bool is_leftover(const AllocRecord& record, const model::Job& job);
 // Returns the exit code of the task that failed first or, if none failed, of the main task that ended last.
 std::optional<int64_t> attempt_exit_code(const model::Allocation& alloc, const model::TaskGroup& group);
 

@@ -178,10 +178,31 @@ void check_evaluations(Cluster& cluster, User& user) {
     }
 }
 
+// Of generated jobs, with their shutdown delays and kill timeouts.
+constexpr int kSelfStopSecondsMax = 130;
+
+// Returns the name of an allocation whose job was purged and submitted again, or an empty string.
+std::string allocation_of_purged_job(const State& state) {
+    std::string found;
+    state.allocs.each([&](std::string_view, const AllocPtr& record) {
+        const auto job = state.job("default", record->brief.job_id);
+        if (job && job->create_index() != record->job->create_index() && record->brief.terminal())
+            found = record->brief.name;
+    });
+    return found;
+}
+
+void check_resubmitted_jobs(Cluster& cluster, User& user) {
+    if (allocation_of_purged_job(*cluster.state()).empty()) return;
+    cluster.wait(kSelfStopSecondsMax);
+    user.perform({"gc"});
+    cluster.wait(1);
+    const auto found = allocation_of_purged_job(*cluster.state());
+    cluster.ledger.check("purging leaves nothing", found.empty(), found + " outlives its job");
+}
+
 // Collects garbage, and once more if a lost allocation has to stay for its `stop_on_client_after`.
 void collect_garbage(Cluster& cluster, User& user) {
-    constexpr int kSelfStopSecondsMax =
-        130;  // of generated jobs, with their shutdown delays and kill timeouts
     user.perform({"gc"});
     cluster.wait(1);
     if (cluster.state()->allocs.empty()) return;
@@ -206,6 +227,7 @@ void check_convergence(Cluster& cluster, User& user) {
     if (!cluster.ledger.violation().empty()) return;
     check_counts(cluster);
     check_evaluations(cluster, user);
+    check_resubmitted_jobs(cluster, user);
     cluster.ledger.note("all jobs are purged");
     for (const auto& job : all_jobs(cluster)) user.perform({"purge", {{"job", job->id()}}});
     settle(cluster, user, "purging leaves nothing");

@@ -75,6 +75,7 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"stop job", "edit job priority=40", "start job"},
     {"stop job", "wait s=420", "start|retry job"},
     {"purge job", "run job"},
+    {"power-off|partition node", "wait s=25", "purge job", "run job", "boot node"},
     {"run job"},
     {"revert job"},
     {"evaluate job force?"},

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "model/dependencies.h"
 #include "model/node_faults.h"
 #include "model/runs.h"
 #include "proto/cluster/runs.pb.h"
@@ -38,6 +39,23 @@ void check_deployment(Ledger& ledger, const State& state, const model::Job& job)
             job.id());
 }
 
+void check_waiting_service(Ledger& ledger, const State& state, const model::Job& job) {
+    if (job.type() != model::kJobTypeService || job.stop() ||
+        model::dependencies_status(state.summary("default", job.id()).get()) != model::kDependencyWaiting)
+        return;
+    const bool was_placed = std::ranges::any_of(
+        state.job_allocs("default", job.id()),
+        [&](const AllocPtr& record) { return record->job->create_index() == job.create_index(); });
+    ledger.check("a waiting job is not dead", was_placed || job.status() != model::kJobStatusDead, job.id());
+}
+
+// `previous` is the state of the allocation's predecessor before the placement, or null.
+void check_predecessor(Ledger& ledger, const AllocRecord& placed, const AllocRecord* previous) {
+    if (!previous || !previous->brief.terminal() || model::runs_on_every_node(placed.job->type())) return;
+    ledger.check("a purged job's work is not replaced",
+                 previous->job->create_index() == placed.job->create_index(), std::string(placed.brief.name));
+}
+
 }  // namespace
 
 void Observer::observe() {
@@ -55,6 +73,7 @@ void Observer::observe() {
     state->jobs.each([&](std::string_view key, const JobPtr& job) {
         cluster_.ledger.intents[job->id()];
         check_deployment(cluster_.ledger, *state, *job);
+        check_waiting_service(cluster_.ledger, *state, *job);
         if (is_run(*job) && (nodes_changed || forgotten_since_.contains(job->id()) ||
                              state->summaries.get(key) != last_->summaries.get(key)))
             observe_run(*state, *job);
@@ -117,6 +136,8 @@ void Observer::observe_allocs(const State& state) {
                              model::volume_fault(*node, volume.id()).empty(), describe(attempt));
         }
         if (!before && last_) check_priority(state, *record);
+        if (!before && last_)
+            check_predecessor(ledger, *record, last_->alloc(alloc.previous_allocation()).get());
         check_availability(ledger, state, before.get(), *record);
     });
     for (const auto& client : cluster_.clients) {
