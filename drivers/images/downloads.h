@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Downloads: fetches blobs into files on background threads, several at a time and in the given order. Each
-// download continues what its file already contains, and resumes after a transient failure. A file only
-// grows, so it can be read meanwhile. It has an exclusive flock until its download ends.
+// download continues what its file already contains, and resumes after a transient failure. A file can be
+// read meanwhile, but starts over if the response proves to be encoded. It has an exclusive flock until its
+// download ends.
 #pragma once
 #include <condition_variable>
 #include <set>

@@ -303,14 +303,16 @@ class Puller {
         do DROVER_CHECK(watch());
         while (result.wait_for(std::chrono::nanoseconds(kPullTickNs)) != std::future_status::ready);
         auto digest = result.get();
-        if (!exists && !digest && digest.error().code() == Code::DataLoss) {
-            DROVER_CHECK(remove_tree(scratch));
-            digest = unpack_on_lower_layers(index, "layer", blobs_ + blob);
-        }
+        if (!digest && digest.error().code() != Code::DataLoss) return digest.error();
         // Damage in transit is the better explanation for a layer that cannot be unpacked.
-        if (digest || digest.error().code() == Code::DataLoss) DROVER_CHECK(await_download(blob));
-        if (!digest) return digest.error();
-        DROVER_CHECK(verify(index, *digest));
+        DROVER_CHECK(await_download(blob));
+        // The first attempt lacked the lower layers, and the download may have started over since.
+        if (!digest || !verify(index, *digest)) {
+            DROVER_CHECK(remove_tree(scratch));
+            DROVER_TRY(const auto again,
+                       unpack_on_lower_layers(index, exists ? "digest" : "layer", blobs_ + blob));
+            DROVER_CHECK(verify(index, again));
+        }
         if (struct stat info{}; ::stat(journal.c_str(), &info) == 0 && info.st_size > 0)
             if (auto applied = unpack_on_lower_layers(index, "whiteouts", journal); !applied)
                 return std::move(applied).error();

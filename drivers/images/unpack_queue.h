@@ -20,20 +20,24 @@ class UnpackQueue {
     explicit UnpackQueue(std::vector<Task> tasks) : tasks_(std::move(tasks)) {
         // Two even on one core, because an unpacker may be waiting for its download.
         const size_t count = std::clamp(std::thread::hardware_concurrency(), 2U, kParallelUnpackersMax);
-        while (threads_.size() < std::min(count, tasks_.size())) threads_.emplace_back([this] { work(); });
+        while (threads_.size() < std::min(count, tasks_.size()))
+            threads_.emplace_back([this](const std::stop_token& stop) { work(stop); });
     }
-    ~UnpackQueue() { stopping_ = true; }
+    ~UnpackQueue() {
+        for (auto& thread : threads_) thread.request_stop();  // all at once, before any is joined
+    }
 
  private:
-    void work() {
-        const Check check = [this] { return stopping_ ? Error(Code::Cancelled, "cancelled") : Status(); };
-        for (size_t index = next_++; index < tasks_.size() && !stopping_; index = next_++)
+    void work(const std::stop_token& stop) {
+        const Check check = [&] {
+            return stop.stop_requested() ? Error(Code::Cancelled, "cancelled") : Status();
+        };
+        for (size_t index = next_++; index < tasks_.size() && !stop.stop_requested(); index = next_++)
             tasks_[index](check);
     }
 
     std::vector<Task> tasks_;
     std::atomic<size_t> next_ = 0;
-    std::atomic<bool> stopping_ = false;
     std::vector<std::jthread> threads_;
 };
 

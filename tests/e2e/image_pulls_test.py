@@ -258,6 +258,18 @@ class OciOnly(PullCase):
                 front.faults[path] = proxy.host
                 self.assertEqual(node.run(f"{front.host}/moved:1").output(), "moved")
 
+    def test_an_encoded_layer_that_is_unpacked_during_its_download(self) -> None:
+        image = sample("encoded")
+        # The second pull finds the layer in the cache, but must prove that it can download it.
+        configs: dict[str, dict[str, Any]] = {"first:1": {}, "second:1": {"auth": [AUTH]}}
+        for name, config in configs.items():
+            with self.subTest(name), RegistryProxy(registry) as front:
+                registry.trust(front.host)
+                registry.push(name, image)
+                front.faults[top_blob(image)] = [Misbehaviour.SLOW_GZIP, Misbehaviour.GZIP]
+                self.assertEqual(node.run(f"{front.host}/{name}", **config).output(), "encoded")
+                self.assertEqual(front.faults[top_blob(image)], [])
+
     def test_other_hosts_get_only_their_own_credentials(self) -> None:
         image = sample("asking")
         registry.push("app:asking", image)

@@ -29,6 +29,7 @@ class Misbehaviour(enum.Enum):
     CHANGE_BYTES = enum.auto()
     GZIP = enum.auto()  # encodes the body, although the request does not accept that
     GZIP_LABEL = enum.auto()  # only claims to
+    SLOW_GZIP = enum.auto()  # encodes it, and pauses halfway
     EXPIRE_TOKENS = enum.auto()
     SLOW_START = enum.auto()  # waits for SLOW_START_SECONDS before it responds
 
@@ -109,6 +110,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             self.wfile.write(body[:len(body) // 2])
             if isinstance(fault, threading.Event):
                 fault.wait()
+            if fault is Misbehaviour.SLOW_GZIP:
+                time.sleep(1)
             if not cut:
                 self.wfile.write(body[len(body) // 2:])
 
@@ -130,8 +133,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         status, headers, body = self.issue_token() if self.path.startswith("/token") else self.fetch()
         if fault is Misbehaviour.CHANGE_BYTES:
             body = body[:100] + bytes(byte ^ 1 for byte in body[100:104]) + body[104:]
-        if fault in (Misbehaviour.GZIP, Misbehaviour.GZIP_LABEL):
-            body = gzip.compress(body) if fault is Misbehaviour.GZIP else body
+        if fault in (Misbehaviour.GZIP, Misbehaviour.SLOW_GZIP, Misbehaviour.GZIP_LABEL):
+            body = body if fault is Misbehaviour.GZIP_LABEL else gzip.compress(body)
             headers |= {"Content-Encoding": "gzip", "Content-Length": str(len(body))}
         if self.path == "/v2/" and "WWW-Authenticate" in headers:
             headers["WWW-Authenticate"] += ',scope="repository:placeholder:pull"'
