@@ -90,6 +90,8 @@ set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "e2fsprogs, skopeo")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS
   "containernetworking-plugins, docker.io, git, default-jre-headless, pci.ids, qemu-system-x86, tini")
+# External plugins may link the libraries that earlier versions depended on. `apt autoremove` keeps suggested packages.
+string(APPEND CPACK_DEBIAN_PACKAGE_SUGGESTS ", libarchive13, libc-ares2, libcurl4, libisal2, libyaml-0-2")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/packaging/debian/*)
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)

@@ -22,12 +22,14 @@ set(CPACK_RPM_EXCLUDE_FROM_AUTO_FILELIST_ADDITION
   /usr/share/bash-completion/completions /usr/share/man /usr/share/man/man1)
 
 # The script after an installation is Debian's. RPM passes the number of installed versions, where dpkg passes the old one.
+# The script before a removal leaves the file rpm-removed.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${packaging}/debian/postinst)
 file(READ ${packaging}/debian/postinst postinst)
 string(REPLACE "%" "%%" postinst "${postinst}")
 set(CPACK_RPM_POST_INSTALL_SCRIPT_FILE ${CMAKE_BINARY_DIR}/rpm-post)
 file(WRITE ${CPACK_RPM_POST_INSTALL_SCRIPT_FILE}
-  "if [ \"$1\" = 1 ]; then set -- configure; else set -- configure previous; fi\n${postinst}")
+  "if rm /var/lib/drover/rpm-removed 2>/dev/null || [ \"$1\" != 1 ]; then set -- configure previous; else set -- configure; fi
+${postinst}")
 set(CPACK_RPM_PRE_UNINSTALL_SCRIPT_FILE ${packaging}/rpm/preun)
 
 add_custom_target(rpm COMMAND ${CMAKE_CPACK_COMMAND} -G RPM VERBATIM)

@@ -211,6 +211,12 @@ class Rpm(Package):
     def test_the_installed_files_are_intact(self) -> None:
         self.inside("rpm", "--verify", "--nodeps", "drover")
 
+    def test_a_deleted_configuration_stays_deleted_until_the_state_is_removed(self) -> None:
+        (self.root / CONFIG).unlink()
+        for between, expected in ((":", False), ("rm -r /var/lib/drover", True)):
+            self.inside("sh", "-ec", f"rpm --erase drover; {between}; rpm --install --nodeps /{RPM}")
+            self.assertEqual((self.root / CONFIG).exists(), expected)
+
 
 class Upgrade(InRoot):
     """dpkg has no standard input here, so a prompt about a configuration file fails the test."""
