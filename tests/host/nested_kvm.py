@@ -90,7 +90,8 @@ def qemu_command(kernel: guest.Kernel) -> list[str]:
     """Returns the command for qemu, which emulates AMD's virtualization extensions on any host."""
     parameters = ("rdinit=/boot.sh console=ttyS0 quiet panic=-1 no_timer_check mitigations=off cryptomgr.notests "
                   "norandmaps")
-    return [require_program("qemu-system-x86_64"), "-accel", "tcg", "-cpu", "max,la57=off", "-smp", "2",
+    # With two CPUs, QEMU 7.2 can crash the guest's kernel while it runs several VMs.
+    return [require_program("qemu-system-x86_64"), "-accel", "tcg", "-cpu", "max,la57=off", "-smp", "1",
             "-m", str(MEMORY_MB), "-object", f"memory-backend-memfd,id=ram,size={MEMORY_MB}M,share=on",
             "-machine", "memory-backend=ram", "-nodefaults", "-no-reboot", "-display", "none",
             "-serial", "file:console", "-kernel", os.path.abspath(kernel.image), "-initrd", "initrd",
