@@ -52,6 +52,13 @@ Result<CurlLibrary> open_curl() {
     if (info->version_num < kCurlVersionMin ||
         !tls.starts_with(fmt::format("OpenSSL/{}.", OPENSSL_VERSION_MAJOR)))
         return unusable(fmt::format("found {} with {}", info->version, tls));
+    // A statically linked OpenSSL is a second copy, whose objects may have another layout.
+    decltype(&TLS_method) curls_method = nullptr;
+    bind(curls_method, "TLS_method");
+    if (curls_method == nullptr || curls_method() != TLS_method())
+        return make_error(Code::FailedPrecondition,
+                          "cannot use libcurl, because this program has its own copy of OpenSSL; link it with "
+                          "the shared library instead");
     return curl;
 }
 

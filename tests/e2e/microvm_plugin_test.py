@@ -13,6 +13,7 @@ import microvm
 from drover import BUILD, DROVER, wait_for
 from image_builder import busybox_image
 from image_registry import ImageRegistry
+from linkage import libraries_beyond_glibc
 from nomad_cluster import NomadCluster
 
 SOURCE = Path(__file__).resolve().parents[2]
@@ -79,6 +80,7 @@ class Standalone(PluginTest):
                      ["--build", out, "-j2"]):
             done = subprocess.run(["cmake", *map(str, args)], capture_output=True, text=True, check=False)
             self.assertEqual(done.returncode, 0, done.stdout[-4000:] + done.stderr[-4000:])
+        self.assertIn("libssl", libraries_beyond_glibc(out / PLUGIN.name), "libcurl's OpenSSL is not shared")
         self.assertEqual(self.check(out / PLUGIN.name, "-run", "driver/exit-code"), {"driver/exit-code": "pass"})
 
 
