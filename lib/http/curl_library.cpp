@@ -56,9 +56,10 @@ Result<CurlLibrary> open_curl() {
     decltype(&TLS_method) curls_method = nullptr;
     bind(curls_method, "TLS_method");
     if (curls_method == nullptr || curls_method() != TLS_method())
-        return make_error(Code::FailedPrecondition,
-                          "cannot use libcurl, because this program has its own copy of OpenSSL; link it with "
-                          "the shared library instead");
+        return make_error(
+            Code::FailedPrecondition,
+            "cannot use libcurl, because this program has its own copy of OpenSSL; link it with "
+            "the shared library instead");
     return curl;
 }
 
