@@ -40,7 +40,8 @@ CONTAINER_STEPS = {
     "tests, without root": f"{AS_USER} ./run-tests",
 }
 DEBIAN13_STEPS = {
-    "packages": "tools/setup",
+    # Whoever has a checkout has git, from which the build takes the revision.
+    "packages": "tools/setup && apt-get install --yes --quiet --no-install-recommends git",
     "build": f"cmake --preset release -DDROVER_WERROR=ON && {BUILD}",
     "example job": f"tests/launcher/launch.py --timeout 900 drover_up -- {UP_AND_DOWN.format('')}",
     "no rebuild after installing test packages": f"tools/setup quick && {BUILD} && "
