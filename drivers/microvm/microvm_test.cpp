@@ -152,7 +152,7 @@ TEST_F(Microvm, TakesBackOnlyPlainFilesInAllocData) {
         guest.on_file = [&](const Frame& frame) { return files.receive(frame); };
         return guest.receive(frames) && files.commit();
     };
-    ASSERT_TRUE(accepts(file("/alloc/data/out") + file("/alloc/data/link", S_IFLNK, "../../t/local") +
+    ASSERT_TRUE(accepts(file("/alloc/data/out") + file("/alloc/data/link", S_IFLNK | 0777, "../../t/local") +
                         frame_of(Message::Remove, 0, "/alloc/data/old") +
                         frame_of(Message::Remove, 0, "/alloc/data/link/kept")));
     for (const std::string& frames :
