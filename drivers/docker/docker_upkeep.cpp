@@ -18,7 +18,11 @@ namespace {
 // How long an exit waits for the end of its log. A reader that has gone must not hold it for ever.
 constexpr int64_t kDrainNs = 10 * kSecond;
 constexpr int64_t kStateSettleNs = 2 * kSecond;  // between a die event and the state that follows
-constexpr int64_t kLateOomNs = 500 * kMillisecond;  // between an exit and a late report of its cause
+// The daemon reports a late OOM kill after it has cleaned up the container, which can take seconds. So the
+// wait starts when the exit is seen. The limit, which counts from the exit, keeps the waits for many
+// containers from adding up.
+constexpr int64_t kLateOomWaitNs = kSecond;
+constexpr int64_t kLateOomLimitNs = 10 * kSecond;
 constexpr int64_t kNomadCheckNs = kMinute;
 constexpr const char* kNomadAdvice =
     "set gc { dangling_containers { enabled = false } } in Nomad's docker plugin";
@@ -75,9 +79,10 @@ void DockerDriver::look(Core& core, const TaskPtr& task) {
                          unix_now());
     sdk::ExitResult result = exit_of(*info);
     // The daemon marks a container as OOM-killed only if containerd has reported that before the exit.
-    if (result.signal == SIGKILL && !result.oom_killed && info->finished_ns != 0)
-        result.oom_killed =
-            core.engine->has_oom_event(info->id, info->finished_ns + kLateOomNs).value_or(false);
+    if (result.signal == SIGKILL && !result.oom_killed && info->finished_ns != 0) {
+        const int64_t until_ns = std::min(unix_now() + kLateOomWaitNs, info->finished_ns + kLateOomLimitNs);
+        result.oom_killed = core.engine->was_oom_killed(info->id, until_ns).value_or(false);
+    }
     if (info->status == "removing" && result.exit_code != 0) result.error = removed_externally(info->id);
     set_ended(core, task, std::move(result), info->finished_ns ? info->finished_ns : unix_now());
 }

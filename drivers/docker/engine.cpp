@@ -454,14 +454,25 @@ Result<ExecInfo> Engine::inspect_exec(const std::string& exec_id) {
                     .pid = int_at(answer, "Pid")};
 }
 
-Result<bool> Engine::has_oom_event(const std::string& id, int64_t until_ns) {
-    const json filters{{"type", {"container"}}, {"container", {id}}, {"event", {"oom"}}};
-    DROVER_TRY(
-        const std::string events,
-        call({.url = fmt::format("/events?since=1&until={}.{:09}&filters={}", until_ns / kSecond,
-                                 until_ns % kSecond, http::escape_segment(dump_json_or_throw(filters)))},
-             kEventQueryNs));
-    return !events.empty();
+Result<bool> Engine::was_oom_killed(const std::string& id, int64_t until_ns) {
+    const json filters{{"type", {"container"}}, {"container", {id}}, {"event", {"oom", "kill"}}};
+    // A query that ends in the future returns only then, so read the past events first.
+    for (const int64_t end_ns : {unix_now(), until_ns}) {
+        DROVER_TRY(
+            const std::string events,
+            call({.url = fmt::format("/events?since=1&until={}.{:09}&filters={}", end_ns / kSecond,
+                                     end_ns % kSecond, http::escape_segment(dump_json_or_throw(filters)))},
+                 kEventQueryNs));
+        bool kill_requested = false;
+        for (const std::string& line : split(events, '\n')) {
+            const json event = try_parse_json(line);
+            if (text_at(event, "Action") == "oom") return true;
+            if (const json* attributes = member_at(event, "Actor", "Attributes"))
+                kill_requested = kill_requested || text_at(*attributes, "signal") == "9";
+        }
+        if (kill_requested) break;
+    }
+    return false;
 }
 
 // --- streams

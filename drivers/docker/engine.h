@@ -120,8 +120,9 @@ class Engine {
     // Measures the writable layer, the anonymous volumes and the log. The daemon must be on this machine.
     Result<FileUsage> disk_usage(const std::string& id);
     Status kill(const std::string& id, const std::string& signal);  // FailedPrecondition when it does not run
-    // Returns true if the daemon reports an OOM kill in the container by `until_ns`, for which it waits.
-    Result<bool> has_oom_event(const std::string& id, int64_t until_ns);
+    // For a container that ended by SIGKILL. If the daemon has reported neither an OOM kill nor a request for
+    // that signal, waits for a report until `until_ns`.
+    Result<bool> was_oom_killed(const std::string& id, int64_t until_ns);
     Status remove(const std::string& id);  // with force and its anonymous volumes; gone is Ok
     // Those that have all the labels: "key" or "key=value".
     Result<std::vector<ContainerSummary>> list(const std::vector<std::string>& labels);
