@@ -66,6 +66,13 @@ def start_server(directory: str) -> Results:
             "Server start from that snapshot: memory, GiB": memory / 1024}
 
 
+def upgrade_server() -> Results:
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run([bench_program("server_bench"), "old-state", "1000", directory], check=True)
+        seconds, = run("server_bench", f"start {directory}", r"first write answered after ([\d.]+) s")
+    return {"The same start with an upgrade to the newest feature level: time to the first write, s": seconds}
+
+
 def unblock_job() -> Results:
     return {f"Placing the next of {count:,} blocked batch jobs when capacity is freed: CPU, ms":
             run("server_bench", f"blocked {count}", r"([\d.]+) ms of CPU")[0] for count in (100, 10_000)}
@@ -78,6 +85,7 @@ def scale(options: Options) -> Table:
     with tempfile.TemporaryDirectory() as directory:
         subprocess.run([bench_program("server_bench"), "state", "1000", directory], check=True)
         yield from repeat(lambda: start_server(directory), options.rounds)
+    yield from repeat(upgrade_server, 1)
     yield from repeat(unblock_job, options.rounds)
 
 

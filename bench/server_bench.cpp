@@ -5,6 +5,7 @@
 //                                         allocation, registers a second, placements a second. Without a
 //                                         directory: in memory, as agent -dev
 //     server_bench state MB DIRECTORY     makes a state of that size there, of allocations that have run
+//     server_bench old-state MB DIRECTORY the same at the first feature level, which a start must migrate
 //     server_bench start DIRECTORY        how long a server takes to start with what is there, and to answer
 //     server_bench containers NODES COUNT DIRECTORY
 //                                         how long until COUNT allocations run on NODES played clients
@@ -17,6 +18,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "model/feature_level.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/fsm.h"
 #include "server-lite/log/raft_io/raft_store.h"
@@ -137,7 +139,7 @@ cmd::Command placements(const model::Job& job, const model::Node& node, int coun
     return command;
 }
 
-Status make_state(uint64_t megabytes, const std::string& dir) {
+Status make_state(uint64_t megabytes, const std::string& dir, uint32_t feature_level) {
     StateStore store;
     Fsm fsm(store);
     uint64_t index = 0, bytes = 0;
@@ -148,6 +150,9 @@ Status make_state(uint64_t megabytes, const std::string& dir) {
         if (auto applied = fsm.apply({&entry, 1}); !applied[0])
             abort_with(applied[0].error().message(), __FILE__, __LINE__);
     };
+    cmd::Command level;
+    level.mutable_feature_level()->set_level(feature_level);
+    put(level);
     std::vector<model::Node> nodes;
     for (int i = 0; i < 100; ++i) {
         cmd::Command command;
@@ -270,8 +275,10 @@ int main(int argc, char** argv) {
     log::Options quiet;
     quiet.level = log::Level::Warn;
     log::configure(quiet);
-    if (argc == 4 && argv[1] == std::string_view("state")) {
-        const auto made = make_state(std::strtoull(argv[2], nullptr, 10), argv[3]);
+    const bool old = argc == 4 && argv[1] == std::string_view("old-state");
+    if (old || (argc == 4 && argv[1] == std::string_view("state"))) {
+        const auto made = make_state(std::strtoull(argv[2], nullptr, 10), argv[3],
+                                     old ? model::kBaseFeatureLevel : model::kFeatureLevel);
         if (!made) fmt::print(stderr, "{}\n", made.error().message());
         return made ? 0 : 1;
     }
