@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/log.h"
 #include "model/worker_config.h"
 #include "proto/agent/config.pb.h"
 #include "rpc/cluster_tls.h"
@@ -71,7 +72,7 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) 
     fsm.set_restored([this] {
         const auto leading = term();
         if (!leading) return;
-        end();
+        end_duties();
         begin_duties(leading->number(), /*elected=*/false);
     });
     workers.start();
@@ -99,6 +100,7 @@ void Core::stop_rpc() {
 }
 
 void Core::begin(uint64_t number) {
+    log::info("server", "this server is now the leader", {{"term", number}});
     begin_duties(number, /*elected=*/true);
 }
 
@@ -115,6 +117,11 @@ void Core::begin_duties(uint64_t number, bool elected) {
 }
 
 void Core::end() {
+    log::info("server", "this server is no longer the leader");
+    end_duties();
+}
+
+void Core::end_duties() {
     std::shared_ptr<Leader> over;
     {
         std::lock_guard lock(mutex_);

@@ -71,6 +71,7 @@ class Core final : private raft::Leadership {
     void begin(uint64_t term) override;
     void end() override;
     void begin_duties(uint64_t term, bool elected);  // `elected` is false if a restore restarts the duties
+    void end_duties();
     void stay_awake();
 
     TokenResolver resolver_;

@@ -17,8 +17,10 @@ class ClockFaults(SharedClusterTest):
     faults = True
 
     def wait_replaced(self, leader: MachineAgent) -> None:
-        agree([server for server in self.cluster.servers if server is not leader], but=leader.rpc_address)
+        successor = agree([server for server in self.cluster.servers if server is not leader], but=leader.rpc_address)
         self.assertIn("stepping down", leader.log())
+        wait_for("both servers log the change",
+                 lambda: "is no longer the leader" in leader.log() and "is now the leader" in successor.log())
 
     def skewed(self) -> set[str]:
         problems = self.cluster.leader().get("/v1/problems")["Problems"]
