@@ -7,7 +7,7 @@
 
 namespace drover {
 
-constexpr std::string_view kVersion = "0.4.0";
+constexpr std::string_view kVersion = "0.5.0";
 constexpr std::string_view kNomadVersion = "2.0.6";
 constexpr std::string_view kConsulVersion = "1.21.0";
 
@@ -15,7 +15,7 @@ constexpr std::string_view kConsulVersion = "1.21.0";
 // else.
 inline std::string_view build_revision;
 
-// Returns "0.4.0+1a2b3c4d5e6f", or the version alone if the revision is unknown.
+// Returns "0.5.0+1a2b3c4d5e6f", or the version alone if the revision is unknown.
 inline std::string version_with_revision(const std::string& version, const std::string& revision) {
     return revision.empty() ? version : version + "+" + revision;
 }

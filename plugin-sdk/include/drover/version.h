@@ -3,9 +3,9 @@
 #pragma once
 
 #define DROVER_SDK_VERSION_MAJOR 0
-#define DROVER_SDK_VERSION_MINOR 4
+#define DROVER_SDK_VERSION_MINOR 5
 #define DROVER_SDK_VERSION_PATCH 0
-#define DROVER_SDK_VERSION "0.4.0"
+#define DROVER_SDK_VERSION "0.5.0"
 
 // Is true for the given version and all later ones.
 #define DROVER_SDK_VERSION_AT_LEAST(major, minor, patch)                                                \
