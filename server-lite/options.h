@@ -42,6 +42,8 @@ struct ServerOptions {
 
     // A token that reads all metrics and nothing else, for the agent's own exporter. Empty: none.
     std::string metrics_token;
+    // The operator has set `failover_heartbeat_ttl`, so no election shortens that wait.
+    bool failover_ttl_configured = false;
 
     // The rest is for tests and simulations.
     Runtime* runtime = nullptr;  // must outlive the server; null: system_runtime()
