@@ -36,6 +36,7 @@ struct TaskView {
     bool signalled = false;      // no exit of this instance is a success any more
     bool succeeded = false;      // it exited with 0 before it was told to stop
     bool interrupted = false;    // it failed through no fault of its own
+    uint32_t resumes = 0;        // see TaskRecord.resumes
 };
 
 struct KillOrder {

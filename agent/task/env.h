@@ -29,6 +29,7 @@ struct EnvInput {
     std::map<std::string, std::string>
         host_env;  // already filtered; empty when the driver brings its own image
     int64_t deadline_ns = 0;  // Unix time at which the time limit ends; 0 without a limit
+    uint32_t resumes = 0;     // see TaskRecord.resumes
 };
 
 struct TaskEnv {

@@ -144,6 +144,12 @@ model::TaskEvent interrupted(int64_t now_ns, bool requeue) {
                         : "The node is shutting down");
 }
 
+model::TaskEvent requeued_in_place(int64_t now_ns) {
+    return make(now_ns, "Requeued",
+                "Unless the allocation is replaced first, the next attempt starts in it, with its files and "
+                "a new time limit");
+}
+
 model::TaskEvent pausing(int64_t now_ns, std::string_view message) {
     return make(now_ns, "Pausing", message);
 }

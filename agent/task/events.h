@@ -36,6 +36,7 @@ model::TaskEvent restarting(int64_t now_ns, int64_t delay_ns, std::string_view r
 model::TaskEvent not_restarting(int64_t now_ns, std::string_view reason);
 model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason);
 model::TaskEvent interrupted(int64_t now_ns, bool requeue);
+model::TaskEvent requeued_in_place(int64_t now_ns);
 model::TaskEvent pausing(int64_t now_ns, std::string_view message);
 model::TaskEvent resuming(int64_t now_ns, std::string_view message);
 model::TaskEvent signaling(int64_t now_ns, std::string_view signal, std::string_view reason);

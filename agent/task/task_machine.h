@@ -48,6 +48,8 @@ struct TaskSpec {
 
     std::function<std::string(std::string_view)> redact = {};  // removes secrets; may be null
     bool stops_when_cut_off = false;                           // the group has stop_on_client_after
+    // Although `requeue` is false, an orderly shutdown is followed by a new attempt in this allocation.
+    bool resumes_after_shutdown = false;
 };
 
 // The entry of TaskRecord.hooks that identifies the last stop warning which the task was sent.

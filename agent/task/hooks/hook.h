@@ -64,6 +64,7 @@ struct TaskContext {
 
     std::string shared_cpus = {};  // those that no task has reserved; empty: all
     int64_t deadline_ns = 0;       // Unix time at which the time limit ends; 0 without a limit
+    uint32_t resumes = 0;          // see TaskRecord.resumes
 
     Owner owner;  // of the task's secrets, by the hook task_dir
     TaskEnv env;
@@ -73,6 +74,7 @@ struct TaskContext {
 
     std::map<std::string, sdk::UserAccount> accounts = {};      // those of users_to_resolve() that exist
     std::shared_ptr<const model::MapValue> driver_config = {};  // replaces the task's `config` block
+    std::vector<std::string> notices = {};                      // become task events once the hooks have run
 
     bool logs_disabled() const;
     bool has_own_root() const;     // it sees /alloc, /local and /secrets, not the host's paths
