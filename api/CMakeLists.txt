@@ -52,6 +52,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     routes/volumes.cpp
     routes/web_ui.cpp
     server/body_pump.cpp
+    server/body_reader.cpp
     server/context.cpp
     server/exchange.cpp
     server/failures.cpp
@@ -77,6 +78,7 @@ drover_test(NAME api_router PCH FULL SRCS server/router_test.cpp DEPS api)
 drover_test(NAME api_http_server PCH FULL DEPS api http_testing
   SRCS
     server/authorization_test.cpp
+    server/body_reader_test.cpp
     server/failures_test.cpp
     server/http_server_test.cpp
     server/https_test.cpp

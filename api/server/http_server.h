@@ -45,10 +45,13 @@ struct AgentHooks {
     std::function<std::map<std::string, std::map<std::string, std::string>>()>
         stats;  // more sections of agent-info
     std::function<std::map<std::string, double>()> gauges;  // added to /v1/metrics for every caller
+    std::function<bool()> memory_exhausted;
 };
 
 struct HttpLimits {
     uint64_t body_bytes_max = kBodyBytesMax;
+    uint64_t request_bodies_bytes_max = kRequestBodiesBytesMax;    // further large requests wait
+    uint64_t response_bodies_bytes_max = kResponseBodiesBytesMax;  // applies while memory is exhausted
     int connections_per_client_max = kConnectionsPerClientMax;  // 0: no limit
     int connections_max = kConnectionsMax;
     int64_t requests_per_client_max = 0;  // in a second; 0: no limit

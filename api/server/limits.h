@@ -10,6 +10,9 @@ namespace drover::api {
 constexpr size_t kHeaderBytesMax = 1u << 20;  // request line (with the command of an exec) and headers together
 constexpr uint64_t kBodyBytesMax = 32u << 20;  // a job with its source
 constexpr uint64_t kBodyFileBytesMax = 1ull << 40;  // of a body that goes to the disk: a saved state
+constexpr size_t kLargeBodyBytes = 64U << 10U;      // from this size, a body counts for the two limits below
+constexpr uint64_t kRequestBodiesBytesMax = 32U << 20U;
+constexpr uint64_t kResponseBodiesBytesMax = 64U << 20U;
 constexpr size_t kQueryParamsMax = 128;
 constexpr size_t kPathBytesMax = 8u << 10;
 constexpr int kConnectionsPerClientMax = 100;  // Nomad's http_max_conns_per_client

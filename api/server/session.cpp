@@ -10,10 +10,10 @@
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http.hpp>
 
+#include "api/server/body_reader.h"
 #include "api/server/deadline.h"
 #include "api/server/failures.h"
 #include "api/server/message.h"
-#include "api/server/request_body.h"
 #include "api/server/router.h"
 #include "api/server/services.h"
 #include "api/server/tls_handshake.h"
@@ -92,6 +92,7 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
     std::string head(const Response& response, Body body) const {
         return head_of(response, {body, http10_, keep_alive_, head_only_});
     }
+    bool may_buffer(const Response& response);
     bool send_now(std::string& head, std::string& body);
     void write_now(std::string bytes, std::function<void(error_code)> done);
     void pump();
@@ -107,7 +108,8 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
     std::function<void()> on_end_;
     beast::flat_buffer buffer_;
     std::optional<drover::http::MessageParser<true>> parser_;
-    std::shared_ptr<UniqueFd> body_file_;
+    BodyReader body_{services_, stream_, buffer_, deadline_};
+    ByteSemaphore::Permit response_permit_;
     std::shared_ptr<ports::CancelToken> cancel_;  // of the exchange being answered
     bool waiting_ = false;                        // for something to read
     bool idle_ = false;                           // between two requests
@@ -186,6 +188,8 @@ void Session::end() {
     if (closed_) return;
     closed_ = true;
     deadline_.stop();
+    body_.end_turn();
+    response_permit_.release();
     stream_.finish_writing();
     stream_.close();
     if (auto upgrade = std::move(upgrade_)) upgrade->close();
@@ -285,36 +289,15 @@ void Session::head_failed(error_code error) {
 void Session::read_body() {
     if (closed_) return;
     if (parser_->is_done()) return on_request();  // there is none
-    const auto& message = parser_->message;
-    auto length = parser_->content_length();
-    if (!services_.options.handler && takes_file(message.method, message.target)) {
-        auto file = make_body_file(services_.options.upload_dir);
-        if (!file) return refuse(500, file.error().message());
-        body_file_ = std::make_shared<UniqueFd>(std::move(*file));
-        parser_->body_fd = body_file_->get();
-    } else {
-        if (length && *length > services_.options.limits.body_bytes_max)
-            return refuse(413, "http: request body too large");
-        parser_->body_limit(services_.options.limits.body_bytes_max);
-    }
+    if (const auto failure = body_.prepare(*parser_)) return refuse(failure->status, failure->text);
     auto read = [self = shared_from_this()](error_code error) {
         if (error || self->closed_) return self->end();
-        self->arm(
-            self->services_.options.limits.body_timeout_ms);  // here: a write before it ends with no timer
-        http::async_read(self->stream_, self->buffer_, *self->parser_, [self](error_code read_error, size_t) {
-            if (!read_error) return self->on_request();
-            if (read_error == http::error::body_limit)
-                return self->refuse(413, "http: request body too large");
-            if (const auto& written = self->parser_->body_written; !written)
-                return self->refuse(500, "the body cannot be stored: " + written.error().message());
-            bool malformed = read_error.category() == make_error_code(http::error::bad_method).category();
-            if (malformed && read_error != http::error::end_of_stream &&
-                read_error != http::error::partial_message)
-                return self->refuse(400, fmt::format("malformed HTTP request: {}", read_error.message()));
-            self->end();
+        self->body_.read(*self->parser_, [self](const std::optional<BodyFailure>& failure) {
+            if (!failure) return self->on_request();
+            failure->status == 0 ? self->end() : self->refuse(failure->status, failure->text);
         });
     };
-    if (to_lower(drover::http::find_header(message.headers, "expect")) == "100-continue")
+    if (to_lower(drover::http::find_header(parser_->message.headers, "expect")) == "100-continue")
         return write_now("HTTP/1.1 100 Continue\r\n\r\n", std::move(read));
     read({});
 }
@@ -328,7 +311,7 @@ void Session::on_request() {
     log_method_ = parser_->message.method;
     head_only_ = log_method_ == "HEAD";
     auto request = to_request(std::move(parser_->message));
-    request.body_file = std::move(body_file_);
+    request.body_file = body_.take_file();
     http10_ = request.http10;
     log_path_ = request.target.substr(0, kPathBytesMax);
     request.remote = remote_;
@@ -367,9 +350,24 @@ void Session::look_for_end() {
     if (!writing_) rest();
 }
 
+// Slow readers keep their responses in memory. A read can be repeated, so it gives way if memory runs out.
+bool Session::may_buffer(const Response& response) {
+    if (response.body.size() < kLargeBodyBytes || log_method_ != "GET") return true;
+    const auto outcome = services_.response_bodies.acquire(response_permit_, response.body.size());
+    const auto& exhausted = services_.options.agent.memory_exhausted;
+    return outcome == ByteSemaphore::Outcome::Granted || !exhausted || !exhausted();
+}
+
 void Session::send(Response response) {
     if (closed_ || last_word_said_) return;
     cancel_.reset();
+    body_.end_turn();
+    if (!may_buffer(response))
+        response = {.status = 429,
+                    .content_type = "text/plain; charset=utf-8",
+                    .body =
+                        "the agent is short of memory, and is still sending other large responses. Try "
+                        "again, or read a list in pages"};
     auto out = head(response, Body::Sized);
     if (head_only_) response.body.clear();
     if (!log_path_.empty() && log::enabled(log::Level::Debug))
@@ -399,6 +397,7 @@ bool Session::send_now(std::string& head, std::string& body) {
 
 void Session::after_answer() {
     disarm();
+    response_permit_.release();
     if (keep_alive_ && !closed_) return read_request();
     linger();
 }
@@ -417,6 +416,7 @@ void Session::linger() {
 void Session::begin_stream(Response head) {
     if (closed_ || last_word_said_) return;
     streaming_ = true;
+    body_.end_turn();
     if (http10_) keep_alive_ = false;
     write_now(this->head(head, http10_ ? Body::UntilClose : Body::Chunked),
               [self = shared_from_this()](error_code error) {
@@ -447,6 +447,7 @@ void Session::finish_stream() {
 void Session::hand_over(std::shared_ptr<Upgrade> next) {
     if (closed_ || last_word_said_) return;
     disarm();
+    body_.end_turn();
     stream_.stop_waiting();
     std::string read_ahead(static_cast<const char*>(buffer_.data().data()), buffer_.size());
     upgrade_ = next;

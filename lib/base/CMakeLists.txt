@@ -36,6 +36,7 @@ drover_room(NAME base_regex ROOM base SRCS regex.cpp DEPS base LIBS re2)
 drover_test(NAME base DEPS base
   SRCS
     backoff_test.cpp
+    byte_semaphore_test.cpp
     clock_test.cpp
     contain_test.cpp
     directory_test.cpp
