@@ -306,6 +306,8 @@ constexpr Route kJobRoutes[] = {
     {"GET", "/v1/scaling/policy/*", scaling_policy},
     {"GET", "/v1/jobs", list_jobs},
     {"PUT", "/v1/jobs", register_job},
+    {"DELETE", "/v1/jobs/children",
+     rpc<cluster::StopChildrenRequest>("Dispatch.StopChildren").param("parent", "parent_id").param("purge")},
     {"PUT", "/v1/jobs/parse", parse_job, "parse-job|submit-job"},
     {"PUT", "/v1/validate/job", validate},
     {"GET", "/v1/job/**/allocations",

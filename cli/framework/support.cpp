@@ -225,8 +225,12 @@ std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const st
     std::vector<const model::JobListStub*> same;
     for (const auto& job : *jobs)
         if (job.id() == prefix) same.push_back(&job);
-    if (same.size() == 1) return JobName{same[0]->id(), same[0]->namespace_(), true};
-    if (same.empty() && jobs->size() == 1) return JobName{(*jobs)[0].id(), (*jobs)[0].namespace_(), false};
+    const auto name_of = [&](const model::JobListStub& job) {
+        return JobName{job.id(), job.namespace_(), job.id() == prefix,
+                       job.job_summary().children().pending()};
+    };
+    if (same.size() == 1) return name_of(*same[0]);
+    if (same.empty() && jobs->size() == 1) return name_of((*jobs)[0]);
     fail(in, "Prefix {} matched multiple jobs\n\n{}", quoted(prefix),
          jobs_table(*jobs, client.options().namespace_name == "*"));
     return std::nullopt;

@@ -101,6 +101,7 @@ struct JobName {
     std::string id;
     std::string namespace_name;
     bool exact = false;
+    int64_t waiting_children = 0;
 };
 // `lead` begins the message of a failed query: "Error querying job".
 std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const std::string& prefix,

@@ -8,13 +8,38 @@
 #include "cli/output/diff_text.h"
 #include "cli/output/show.h"
 #include "model/status.h"
+#include "proto/cluster/dispatch.pb.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
 namespace {
 
+int stop_children(Invocation& in, api::Client& client, const JobName& parent, bool parent_exists) {
+    const api::QueryParams query = {{"namespace", parent.namespace_name},
+                                    {"parent", parent.id},
+                                    {"purge", true_or_false(in.on("purge"))}};
+    int64_t stopped = 0;
+    for (bool more = true; more;) {
+        auto reply = client.erase("/v1/jobs/children", query);
+        cluster::StopChildrenResponse response;
+        if (auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error()); !done)
+            return fail(in, "Error stopping the children of job {}: {}", quoted(parent.id), done.error());
+        stopped += response.stopped();
+        more = response.more();
+        if (more) in.io.warn_line(fmt::format("Stopped {} children so far", stopped));
+    }
+    if (stopped == 0 && !parent_exists)
+        return fail(in, "No job or waiting children found for the ID {}. -children needs the whole ID",
+                    quoted(parent.id));
+    in.io.line(fmt::format("Stopped job {} and {} waiting {}", quoted(parent.id), stopped,
+                           stopped == 1 ? "child" : "children"));
+    return kExitOk;
+}
+
 int stop_one(Invocation& in, api::Client& client, const std::string& wanted) {
-    auto name = resolve_job(in, client, wanted, "Error querying job prefix");
+    // A search by prefix would list every child, and could not name a parent that has been purged.
+    auto name = in.on("children") ? JobName{wanted, client.options().namespace_name, true}
+                                  : resolve_job(in, client, wanted, "Error querying job prefix");
     if (!name) return kExitError;
     if (!name->exact && !in.on("yes")) {
         auto refused = refusal(in, fmt::format("Are you sure you want to stop job {}?", quoted(name->id)),
@@ -30,6 +55,12 @@ int stop_one(Invocation& in, api::Client& client, const std::string& wanted) {
     cluster::JobDeregisterResponse response;
     auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
     if (!done) return fail(in, "Error deregistering job with id {} err: {}", wanted, done.error());
+    if (in.on("children")) return stop_children(in, client, *name, response.job_modify_index() != 0);
+    if (name->waiting_children > 0)
+        in.io.warn_line(
+            fmt::format("Children that wait to start: {}. To stop them too, run: drover job stop "
+                        "-namespace {} -children {}",
+                        name->waiting_children, name->namespace_name, quoted(name->id)));
     // Of a detached stop, and of periodic and parameterized jobs, nothing is left to follow.
     if (response.eval_id().empty()) return kExitOk;
     if (in.on("detach")) {
@@ -261,6 +292,9 @@ std::vector<Command> job_commands() {
                    kVerbose,
                    kYes,
                    {"purge", kBool, "Also delete the job from the cluster's state."},
+                   {"children", kBool,
+                    "Also stop the waiting children of a parameterized or periodic job, and purge those that "
+                    "never ran. Needs the job's whole ID."},
                    {"global", kBool, "Stop a multi-region job in all of its regions."},
                    {"no-shutdown-delay", kBool, "Ignore the shutdown_delay of groups and tasks."},
                    {"eval-priority", kInt, "The evaluation's priority. Default: the job's priority."}},

@@ -17,6 +17,7 @@ drover_server_module(
     health/problems.cpp
     health/utilization.cpp
     job/alloc_endpoint.cpp
+    job/children_endpoint.cpp
     job/deployment_endpoint.cpp
     job/dispatch_endpoint.cpp
     job/driver_configs.cpp

@@ -14,6 +14,7 @@ void register_acl_endpoints(Endpoints&);
 void register_admission_endpoints(Endpoints&);
 void register_alloc_endpoints(Endpoints&);
 void register_capabilities_endpoints(Endpoints&);
+void register_children_endpoints(Endpoints&);
 void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&,
                                 const ProblemMetrics&);
 void register_csi_controller_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
@@ -66,6 +67,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_admission_endpoints(e);
     register_alloc_endpoints(e);
     register_capabilities_endpoints(e);
+    register_children_endpoints(e);
     register_csi_controller_endpoints(e, duty(&Leader::csi_calls));
     register_csi_endpoints(e);
     register_csi_node_endpoints(e, duty(&Leader::csi_calls));

@@ -133,6 +133,7 @@ class Responses(unittest.TestCase):
             self.call("PUT /v1/jobs", {"Job": job("parameterized", [task()], "batch", 0) | {"ParameterizedJob": {}}})
             self.call("PUT /v1/job/{job_id}/dispatch")
             self.call("PUT /v1/job/{job_id}/dispatch/payload", b"payload")
+            self.call("DELETE /v1/jobs/children?parent=parameterized")
             self.ids["job_id"] = "run"
             self.call("PUT /v1/jobs", {"Job": job("run", [task()], "batch")})
             self.call("PUT /v1/run/{job_id}", {"Action": "hold"})
