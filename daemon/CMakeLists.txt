@@ -33,10 +33,11 @@ drover_room(NAME daemon PCH FULL
     join/lookup.cpp
     join/probe.cpp
     syslog_writer.cpp
-  DEPS agent base cloud proto model jobspec ports api fingerprint server-lite ui
+  DEPS agent base cgroup cloud proto model jobspec ports api fingerprint server-lite ui
   SUBS daemon_config)
 
 drover_test(NAME cli_address_template SRCS address_template_test.cpp address_template.cpp DEPS base template)
+drover_test(NAME daemon_memory SRCS agent_memory_test.cpp agent_memory.cpp DEPS base cgroup)
 target_link_libraries(drover_daemon PUBLIC drover_discovery drover_migrate_node)
 
 add_executable(drover-purge purge_main.cpp)

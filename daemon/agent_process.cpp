@@ -26,6 +26,7 @@
 #include "daemon/agent_address.h"
 #include "daemon/agent_config.h"
 #include "daemon/agent_leave.h"
+#include "daemon/agent_memory.h"
 #include "daemon/agent_protection.h"
 #include "daemon/agent_self.h"
 #include "daemon/certificate_renewer.h"
@@ -118,6 +119,7 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
     }
     DROVER_TRY(process->consuls_, agent::ConsulClient::create_all(process->settings_.config));
     DROVER_TRY(process->vaults_, agent::VaultClient::create(process->settings_.config));
+    process->memory_ = measured_memory_budget(process->settings_.config.server().memory_limit_mb());
     if (process->settings_.config.server().enabled()) DROVER_CHECK(process->start_server().context("server"));
     if (process->settings_.config.client().enabled()) DROVER_CHECK(process->start_client().context("client"));
     process->serve_http();
@@ -172,6 +174,7 @@ Status AgentProcess::start_server() {
     o.tls = tls_;
     o.open_http = is_open();
     o.metrics_token = new_uuid();
+    o.memory = memory_;
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
     o.check_config = agent::check_task_config;
     server_options_ = std::make_shared<const server::ServerOptions>(o);
@@ -279,6 +282,11 @@ void AgentProcess::serve_http() {
     o.limits.connections_per_client_max = static_cast<int>(c.limits().http_max_conns_per_client());
     o.limits.requests_per_client_max = c.limits().http_max_requests_per_client();
     o.limits.handshake_timeout_ms = handshake_ms(c.limits().https_handshake_timeout());
+    o.limits.request_bodies_bytes_max = memory_.http_requests();
+    o.limits.response_bodies_bytes_max = memory_.http_responses();
+    o.agent.memory_exhausted = [this] {
+        return memory_.use().pressure() == server::MemoryPressure::Exhausted;
+    };
     o.agent.config = [this] {
         const std::lock_guard lock(settings_mutex_);
         return std::make_shared<const agentconfig::AgentConfig>(settings_.config);

@@ -13,6 +13,7 @@
 #include "base/fd.h"
 #include "base/result.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/runtime/memory_budget.h"
 
 namespace drover::model {
 class Node;
@@ -102,6 +103,7 @@ class AgentProcess {
 
     mutable std::mutex settings_mutex_;  // of what reload() changes and the API shows
     AgentSettings settings_;
+    server::MemoryBudget memory_;
     std::shared_ptr<ports::ClusterTls> tls_;
     std::unique_ptr<ExpiryMonitor> expiry_;   // null without TLS
     std::shared_ptr<http::TlsServer> https_;  // null: HTTP has none

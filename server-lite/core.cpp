@@ -7,6 +7,7 @@
 #include "model/worker_config.h"
 #include "proto/agent/config.pb.h"
 #include "rpc/cluster_tls.h"
+#include "server-lite/admission/memory_rules.h"
 #include "server-lite/auth/login/providers.h"
 #include "server-lite/ca/local_copy.h"
 #include "server-lite/endpoints/registry.h"
@@ -37,10 +38,9 @@ Core::Core(ServerOptions o)
       reads_(runtime.pool(std::max(2u, runtime.cores()))),
       scheduler_threads_(runtime.waiting_pool(kSchedulerThreadsMax)),
       replica(options, store, fsm.proposals(), *timers_, pool, metrics,
-              [this, upgrades = duty_of(leader_ref(), &Leader::upgrades)](const cmd::Command& command) {
-                  return check_feature_level(*store.snapshot(), upgrades, command);
-              }),
+              [this](const cmd::Command& command) { return check_command(command); }),
       workers(replica, metrics, *scheduler_threads_),
+      upgrades_(duty_of(leader_ref(), &Leader::upgrades)),
       resolver_(runtime, options.config->acl().enabled()),
       providers_(std::make_unique<IdentityProviders>(runtime)),
       traces_(options.config->telemetry().otlp_endpoint().empty()
@@ -88,6 +88,13 @@ RpcRouter& Core::start_rpc(RpcRouter::RegionLookup region_lookup) {
         });
     cluster_ = router_.get();
     return *router_;
+}
+
+Status Core::check_command(const cmd::Command& command) const {
+    const auto state = store.snapshot();
+    DROVER_CHECK(check_feature_level(*state, upgrades_, command));
+    const auto leading = admission::depends_on_memory(command) ? term() : nullptr;
+    return leading ? admission::check_memory(*state, leading->health.fullest_server(), command) : Status();
 }
 
 void Core::stop_rpc() {

@@ -24,6 +24,7 @@ class Keyring;
 class Leader;
 class LocalCaCopy;
 class TraceSender;
+class UpgradeWatcher;
 
 class Core final : private raft::Leadership {
  public:
@@ -47,8 +48,9 @@ class Core final : private raft::Leadership {
 
     const ServerOptions options;
     Runtime& runtime = *options.runtime;
-    StateStore store;
-    Fsm fsm{store, [this](size_t count, const auto& part) { run_in_parallel(pool, count, part); }};
+    StateStore store{options.memory};
+    Fsm fsm{store, [this](size_t count, const auto& part) { run_in_parallel(pool, count, part); },
+            options.memory};
     SuspendDetector awake{runtime};
     ServerMetrics metrics{runtime};
     TimedStateMachine timed_fsm{fsm, runtime, metrics};
@@ -73,7 +75,9 @@ class Core final : private raft::Leadership {
     void begin_duties(uint64_t term, bool elected);  // `elected` is false if a restore restarts the duties
     void end_duties();
     void stay_awake();
+    Status check_command(const cmd::Command& command) const;
 
+    const DutyRef<UpgradeWatcher> upgrades_;
     TokenResolver resolver_;
     const std::unique_ptr<IdentityProviders> providers_;
     const std::unique_ptr<TraceSender> traces_;  // null if tracing is disabled

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/result.h"
+#include "server-lite/runtime/memory_budget.h"
 
 namespace drover::agentconfig {
 class AgentConfig;
@@ -44,6 +45,8 @@ struct ServerOptions {
     std::string metrics_token;
     // The operator has set `failover_heartbeat_ttl`, so no election shortens that wait.
     bool failover_ttl_configured = false;
+
+    MemoryBudget memory;
 
     // The rest is for tests and simulations.
     Runtime* runtime = nullptr;  // must outlive the server; null: system_runtime()

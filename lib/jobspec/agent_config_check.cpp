@@ -36,6 +36,8 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     number("server: job_max_priority", server.job_max_priority(), 1, 32766);
     number("server: job_default_priority", server.job_default_priority(), 1,
            std::max<int64_t>(1, server.job_max_priority()));
+    if (server.has_memory_limit_mb())
+        number("server: memory_limit_mb", server.memory_limit_mb(), 128, INT32_MAX);
     number("server: raft_multiplier", server.raft_multiplier(), 0, 10);
     number("server: job_max_count", server.job_max_count(), 0, INT32_MAX);
     number("server: job_tracked_versions", server.job_tracked_versions(), 1, INT32_MAX);

@@ -3,6 +3,7 @@ drover_server_module(
   SRCS
     enforce.cpp
     input.cpp
+    memory_rules.cpp
     namespace_rules.cpp
     rules.cpp
     run_settings.cpp

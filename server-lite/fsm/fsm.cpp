@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/fsm/fsm.h"
 
+#include "base/log.h"
 #include "proto/raft/command.pb.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/apply.h"
@@ -115,17 +116,34 @@ std::function<Status(const raft::RecordSink&)> Fsm::capture() {
     };
 }
 
+// A follower serves its former state while it loads the leader's snapshot, for as long as both fit.
 Status Fsm::restore(const raft::RecordSource& source) {
+    const bool has_state = store_.snapshot()->index > 0;
+    bool withdrawn = false;
+    auto loaded = load(source, [&] {
+        if (!has_state || withdrawn || memory_.use().pressure() < MemoryPressure::AllUsers) return;
+        log::info("server", "freeing the former state to load a snapshot; requests wait until it is loaded");
+        store_.withdraw();
+        withdrawn = true;
+    });
+    if (loaded || !withdrawn) return loaded;
+    // No state is left to serve. The snapshot is on disk, so the next start tries it again.
+    log::error("server", "cannot load the snapshot", {{"error", loaded.error().message()}});
+    std::abort();
+}
+
+Status Fsm::load(const raft::RecordSource& source, const std::function<void()>& between_batches) {
     constexpr size_t kAtOnce = 8192, kParts = 16;
+    constexpr size_t kBytesAtOnce = 8U << 20U;
     using Parts = std::array<std::vector<ParsedRecord>, kParts>;
     StateReader reader(parallel_);
     std::optional<Incoming> incoming;
     bool more = true;
     const auto read = [&](std::vector<std::string>& bytes) -> Status {
-        while (more && bytes.size() < kAtOnce) {
+        for (size_t total = 0; more && bytes.size() < kAtOnce && total < kBytesAtOnce;) {
             DROVER_TRY(auto next, source());
             more = next.has_value();
-            if (next) bytes.push_back(std::move(*next));
+            if (next) total += bytes.emplace_back(std::move(*next)).size();
         }
         return {};
     };
@@ -162,6 +180,7 @@ Status Fsm::restore(const raft::RecordSource& source) {
         });
         DROVER_CHECK(std::move(was_added));
         DROVER_CHECK(std::move(was_read));
+        if (reader.index() > 0) between_batches();  // the header has shown that the format is supported
         bytes = std::move(next);
         parts = std::move(parsed);
     }

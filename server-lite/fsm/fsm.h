@@ -19,8 +19,8 @@ namespace drover::server {
 class Fsm final : public raft::StateMachine {
  public:
     // A large snapshot is read in parts, by `parallel`.
-    explicit Fsm(StateStore& store, Parallel parallel = run_serially)
-        : store_(store), parallel_(std::move(parallel)) {}
+    explicit Fsm(StateStore& store, Parallel parallel = run_serially, MemoryBudget memory = {})
+        : store_(store), parallel_(std::move(parallel)), memory_(std::move(memory)) {}
 
     // Called after a batch is published, with all that it changed; must not block. Not during replay: set it
     // after.
@@ -48,9 +48,11 @@ class Fsm final : public raft::StateMachine {
     Status apply(Batch& batch, const raft::Entry& entry);
     Status apply_restore(Batch& batch, uint64_t entry, cmd::Command command);
     void publish(Batch& batch);
+    Status load(const raft::RecordSource& source, const std::function<void()>& between_batches);
 
     StateStore& store_;
     const Parallel parallel_;
+    const MemoryBudget memory_;  // decides only when restore() frees the former state
     ProposalCache proposals_;
     std::function<void(const Changes&)> hook_;
     std::function<void()> restored_;

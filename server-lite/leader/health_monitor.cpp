@@ -34,6 +34,7 @@ struct HealthMonitor::Probes {
         std::optional<int64_t> clock = {};  // the server's wall clock minus this server's monotonic clock
     };
     std::map<std::string, Outcome> outcomes;
+    std::map<std::string, ServerMemoryUse> memory;  // the latest that each peer has reported
 
     void cancel_probe(const std::string& id) {
         std::shared_ptr<ports::CancelToken> late;
@@ -82,12 +83,19 @@ void HealthMonitor::probe_all() {
         for (const auto& server : health.servers())
             if (server.healthy()) healthy_since_.try_emplace(server.id(), mono, replica_.runtime.unix_now());
     }
+    {
+        const std::lock_guard lock(probes_->mutex);
+        std::erase_if(probes_->memory, [&](const auto& known) {
+            return std::ranges::count(health.servers(), known.first, &cluster::ServerHealth::id) == 0;
+        });
+    }
     for (const auto& server : health.servers())
-        if (!server.leader()) probe(server.id(), server.address());
+        if (!server.leader()) probe(server);
     term_.after(kProbeIntervalNs, [this] { probe_all(); });
 }
 
-void HealthMonitor::probe(const std::string& id, const std::string& address) {
+void HealthMonitor::probe(const cluster::ServerHealth& server) {
+    const std::string &id = server.id(), &address = server.address();
     probes_->cancel_probe(id);
     if (address.empty()) return;
     const auto cancel = std::make_shared<ports::CancelToken>();
@@ -103,7 +111,7 @@ void HealthMonitor::probe(const std::string& id, const std::string& address) {
     channel->call(
         ports::cluster_method<cluster::StatusRequest, cluster::ProgressResponse>("Operator.Progress"),
         std::make_shared<cluster::StatusRequest>(),
-        [probes = probes_, id, cancel, index,
+        [probes = probes_, id, name = server.name().empty() ? id : server.name(), cancel, index,
          sent](Result<std::unique_ptr<google::protobuf::Message>> result) {
             const std::lock_guard lock(probes->mutex);
             const auto found = probes->in_flight.find(id);
@@ -120,6 +128,8 @@ void HealthMonitor::probe(const std::string& id, const std::string& address) {
                 static_cast<const cluster::ProgressResponse&>(**result);
             outcome = {.broken = response.report().leader_unreachable()};
             if (response.report().time() > 0) outcome.clock = response.report().time() - sent;
+            if (const auto& memory = response.report().memory(); memory.limit() > 0)
+                probes->memory[id] = {{memory.used(), memory.limit()}, name};
         },
         cancel);
 }
@@ -262,6 +272,17 @@ std::map<std::string, model::ServerReport> HealthMonitor::server_reports() const
             reports[id].set_time(*clock + replica_.runtime.mono_now());
     }
     return reports;
+}
+
+ServerMemoryUse HealthMonitor::fullest_server() const {
+    const MemoryUse own = replica_.options.memory.use();
+    ServerMemoryUse fullest{own, replica_.options.config->name() + "." + replica_.region};
+    const std::lock_guard lock(probes_->mutex);
+    for (const auto& [id, reported] : probes_->memory) {
+        const MemoryUse use{probes_->responses.contains(id) ? reported.used : own.used, reported.limit};
+        if (use.percent() > fullest.percent()) fullest = {use, reported.server};
+    }
+    return fullest;
 }
 
 bool HealthMonitor::is_stable(const std::string& server_id) const {

@@ -28,6 +28,9 @@ class HealthMonitor final : public Duty {
     // Returns the report of each follower that responded to its latest probe, by server ID. Its time is
     // advanced to the present.
     std::map<std::string, model::ServerReport> server_reports() const;
+    // Returns the server that uses the largest part of its memory. One that is down counts with this server's
+    // use, so that it can hold the state when it returns.
+    ServerMemoryUse fullest_server() const;
     bool clock_in_doubt() const;  // see Term
     // Returns when this server last had a fault that can keep nodes from reaching it, in monotonic time.
     std::optional<int64_t> last_faulty() const;
@@ -35,7 +38,7 @@ class HealthMonitor final : public Duty {
  private:
     struct Probes;  // shared with RPC callbacks, which may outlive this object
     void probe_all();
-    void probe(const std::string& id, const std::string& address);
+    void probe(const cluster::ServerHealth& server);
     void fill(cluster::OperatorHealth& out) const;
     std::vector<FollowerView> followers() const;
     void check_certificate();

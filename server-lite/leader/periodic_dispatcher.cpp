@@ -92,8 +92,10 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
         admission::add_default_time_limits(*state, *launch.mutable_child());
         *launch.mutable_last() = *last;
         launch.set_parent_modify_index(job->job_modify_index());
-        if (const auto admitted = admission::recheck_namespace(*state, *job);
-            !admitted && state::feature_level(*state) >= kLaunchRefusalLevel)
+        auto admitted = admission::recheck_namespace(*state, *job);
+        if (auto fits = replica_.check(command); !fits && fits.error().code() == Code::ResourceExhausted)
+            admitted = std::move(fits);
+        if (!admitted && state::feature_level(*state) >= kLaunchRefusalLevel)
             launch.set_refusal(admitted.error().message());
     }
     term_.propose_with_retry(std::move(command), "launch a periodic job", [this, id] { reconcile(id); });

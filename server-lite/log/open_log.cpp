@@ -25,6 +25,7 @@ Result<std::unique_ptr<raft::Consensus>> open_log(const ServerOptions& server, R
     if (config.raft_trailing_logs() > 0)
         options.trailing_entries = static_cast<uint64_t>(config.raft_trailing_logs());
     options.tick_ns *= std::max<int64_t>(config.raft_multiplier(), 1);
+    options.memory_bytes = server.memory.raft_log();
     options.bootstraps = config.bootstrap_expect() == 1;
     DROVER_TRY(auto log, raft::RaftLog::open(std::move(options), runtime, network, fsm));
     return std::unique_ptr<raft::Consensus>(std::move(log));

@@ -32,6 +32,7 @@ class Replica {
     // Timestamps `command` and appends it to the log. See Consensus::propose() for `done` and `term`, except
     // that `done` receives the state's index, which can exceed the log's after a snapshot restore.
     void propose(cmd::Command command, raft::Consensus::Done done, uint64_t term = 0);
+    Status check(const cmd::Command& command) const { return check_(command); }  // as propose() does
     raft::Consensus& log() const { return *log_; }
     Status health() const;  // Unavailable if there is no leader or the log is not being applied
     bool rollback_pending(const raft::Standing& standing) const;  // see state/restore.h

@@ -11,4 +11,5 @@ drover_server_module(
     page.cpp
     rpc_router.cpp
     tcp_listener.cpp
+    write_gate.cpp
 )

@@ -112,11 +112,11 @@ class Call final : public grpc::ServerGenericBidiReactor {
         std::shared_ptr<Message> request(google::protobuf::MessageFactory::generated_factory()
                                              ->GetPrototype(method_->input_type())
                                              ->New());
-        grpc::ProtoBufferReader reader(&request_bytes_);
-        if (!request->ParseFromZeroCopyStream(&reader))
+        if (grpc::ProtoBufferReader reader(&request_bytes_); !request->ParseFromZeroCopyStream(&reader))
             return Finish(grpc::Status(
                 grpc::StatusCode::INVALID_ARGUMENT,
                 fmt::format("the request is not a valid {}", method_->input_type()->full_name())));
+        request_bytes_.Clear();  // a large request may have to wait
         hold();
         router_.call(
             *method_, std::move(request), hops_,

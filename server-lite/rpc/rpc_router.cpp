@@ -100,6 +100,7 @@ struct RpcRouter::PendingCall {
     int64_t sent_at = 0;
     int64_t wait_until = 0, try_at = 0;
     Backoff backoff{kPollNs, kRetryMaxNs};
+    ByteSemaphore::Permit turn;  // see WriteGate
     std::optional<Error> error;  // returned if the call times out in the retry queue
 
     // Guards the cancellation state, since the caller can cancel from any thread.
@@ -111,6 +112,7 @@ struct RpcRouter::PendingCall {
     void done(Result<std::unique_ptr<Message>> result) {
         if (!result && !is_cancelled()) metrics.add(ServerMetrics::Count::RpcErrors);
         if (timer) metrics.since(*timer, received_at);
+        turn.release();
         callback(std::move(result));
     }
     bool is_cancelled() {
@@ -148,7 +150,8 @@ RpcRouter::RpcRouter(Replica& replica, TokenResolver& resolver, ServerMetrics& m
       metrics_(metrics),
       endpoints_(std::make_unique<Endpoints>(replica, resolver, read_pool, *this)),
       region_lookup_(std::move(region_lookup)),
-      choice_(replica.runtime.random()) {
+      choice_(replica.runtime.random()),
+      gate_(replica.options.memory) {
     register_endpoints(*endpoints_);
     for (const auto* method : endpoints_->methods()) authorizers_.emplace(method, *method);
 }
@@ -251,14 +254,20 @@ Status RpcRouter::check_client_lineage(std::string_view lineage) const {
 
 void RpcRouter::serve(const CallPtr& rpc) {
     MergedWrite merged;
+    bool has_turn = true;
     const auto admit = [&]() -> Status {
         DROVER_CHECK(authorize(*rpc, *rpc->request));  // first, because merging is costly
+        if (const auto bytes =
+                rpc->is_query || rpc->turn ? 0 : WriteGate::gated_bytes(rpc->policy, *rpc->request)) {
+            DROVER_TRY(has_turn, gate_.enter(rpc->turn, bytes, [this, rpc] { resume(rpc); }));
+            if (!has_turn) return {};
+        }
         merged = merge_nomad_write(*replica_.store.snapshot(), rpc->request);
         return merged.fields.kept.empty() ? Status() : authorize(*rpc, *merged.request);
     };
     if (auto allowed = contain("authorization", admit); !allowed)
         return rpc->done(std::move(allowed).error());
-    if (replay_response(rpc)) return;
+    if (!has_turn || replay_response(rpc)) return;
     if (auto allowed = check_hold(*replica_.store.snapshot(), rpc->method, *rpc->request); !allowed)
         return rpc->done(std::move(allowed).error());
     if (rpc->is_query) metrics_.add(ServerMetrics::Count::RpcQueries);
@@ -459,8 +468,11 @@ void RpcRouter::poll_pending() {
     }
     for (const auto& rpc : recall) rpc->end_attempt();
     for (const auto& rpc : timed_out) rpc->done(std::move(*rpc->error));
-    for (const auto& rpc : ready)
-        if (!replica_.pool.post([this, rpc] { route(rpc); })) rpc->done(shutting_down());
+    for (const auto& rpc : ready) resume(rpc);
+}
+
+void RpcRouter::resume(const CallPtr& rpc) {
+    if (!replica_.pool.post([this, rpc] { route(rpc); })) rpc->done(shutting_down());
 }
 
 void RpcRouter::stop() {
@@ -473,6 +485,7 @@ void RpcRouter::stop() {
         for (const auto& [cancel, rpc] : forwarded_) forwarded.push_back(rpc);
     }
     endpoints_->stop();
+    gate_.stop();
     for (const auto& rpc : waiting) rpc->done(shutting_down());
     for (const auto& rpc : forwarded) rpc->cancel();
     std::unique_lock lock(mutex_);

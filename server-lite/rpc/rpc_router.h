@@ -3,7 +3,7 @@
 // 1. Forwards it if it is for another region.
 // 2. Forwards it to the leader if it needs one, waiting through an election.
 // 3. Waits for a log barrier if it is a consistent read.
-// 4. Authorizes the caller.
+// 4. Authorizes the caller, and makes a large request wait its turn.
 // 5. Replays the earlier response if it is a duplicate write, and otherwise calls the endpoint.
 //
 // A write interrupted by a leader change is retried under the same request_id, so it is applied once.
@@ -19,6 +19,7 @@
 
 #include "ports/cluster_port.h"
 #include "server-lite/auth/authorizer.h"
+#include "server-lite/rpc/write_gate.h"
 
 namespace drover::ports {
 class ServerChannel;
@@ -64,6 +65,7 @@ class RpcRouter final : public ports::ClusterPort {
     void route(const CallPtr& rpc);
     Status authorize(const PendingCall& rpc, const Message& request) const;
     void serve(const CallPtr& rpc);
+    void resume(const CallPtr& rpc);
     bool replay_response(const CallPtr& rpc);
     void on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result);
     void forward(const CallPtr& rpc, const std::string& address);
@@ -83,6 +85,7 @@ class RpcRouter final : public ports::ClusterPort {
     std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> authorizers_;
     const RegionLookup region_lookup_;
     const uint64_t choice_;  // selects the preferred server in other regions
+    WriteGate gate_;
     std::mutex mutex_;
     std::condition_variable none_forwarded_;
     bool stopped_ = false, poll_scheduled_ = false;

@@ -12,9 +12,8 @@ namespace drover::server {
 
 class History {
  public:
-    // Limits the buffer's memory: each change keeps a row of a few kilobytes alive, even after the state has
-    // dropped it.
-    static constexpr size_t kChangesMax = 16'384;
+    // `bytes_max` limits the memory of the rows that the buffer keeps alive. The newest entry always stays.
+    explicit History(size_t bytes_max) : bytes_max_(bytes_max) {}
 
     using Entry = std::shared_ptr<const Changes>;  // the changes of one log entry; never empty
 
@@ -30,9 +29,16 @@ class History {
     uint64_t before_newest(size_t count) const;  // the index just before the newest `count` entries
 
  private:
+    struct Sized {
+        std::shared_ptr<Changes> changes;
+        size_t bytes = 0;
+        uint64_t index() const { return changes->front().index; }
+    };
+
+    const size_t bytes_max_;
     mutable std::mutex mutex_;
-    std::deque<Entry> entries_;
-    size_t changes_ = 0;
+    std::deque<Sized> entries_;
+    size_t bytes_ = 0;
     uint64_t lost_ = 0;
 };
 

@@ -70,11 +70,23 @@ boost::unordered_flat_set<std::string> keys_of(const Changes& changes,
 
 }  // namespace
 
-StateStore::StateStore() : state_(std::make_shared<const State>()) {}
+StateStore::StateStore(const MemoryBudget& budget)
+    : history_(budget.event_buffer()), state_(std::make_shared<const State>()) {}
 
 StatePtr StateStore::snapshot() const {
-    std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
+    restored_.wait(lock, [this] { return state_ != nullptr; });
     return state_;
+}
+
+void StateStore::withdraw() {
+    StatePtr old;  // freed outside the lock
+    {
+        const std::lock_guard lock(mutex_);
+        old.swap(state_);
+    }
+    history_.restart(old->index);
+    changed_jobs_.restart(std::make_shared<const State>());
 }
 
 void StateStore::publish(StatePtr state, const Changes& changes) {
@@ -120,6 +132,7 @@ void StateStore::restore(StatePtr state) {
         by_key_.clear();
         kinds_.clear();
     }
+    restored_.notify_all();
     for (auto& [id, waiter] : waiters) waiter.fire();
 }
 

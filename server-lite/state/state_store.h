@@ -4,12 +4,14 @@
 #pragma once
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <boost/unordered/unordered_flat_set.hpp>
+#include <condition_variable>
 #include <functional>
 #include <map>
 #include <mutex>
 #include <string>
 #include <vector>
 
+#include "server-lite/runtime/memory_budget.h"
 #include "server-lite/state/changed_jobs.h"
 #include "server-lite/state/history.h"
 #include "server-lite/state/state.h"
@@ -35,10 +37,12 @@ std::string client(std::string_view node_id);
 
 class StateStore {
  public:
-    StateStore();
+    explicit StateStore(const MemoryBudget& budget = {});
     StatePtr snapshot() const;
     void publish(StatePtr state, const Changes& changes);
     void restore(StatePtr state);  // one that was read from a snapshot: whoever waits for anything looks anew
+    // Frees the state to make room for its successor. snapshot() blocks until restore() is called.
+    void withdraw();
     const History& history() const { return history_; }
     ChangedJobs::Batch take_changed_jobs() const { return changed_jobs_.take(); }
 
@@ -57,7 +61,8 @@ class StateStore {
     History history_;
     mutable ChangedJobs changed_jobs_;
     mutable std::mutex mutex_;
-    StatePtr state_;
+    mutable std::condition_variable restored_;
+    StatePtr state_;  // null while it is withdrawn
     uint64_t next_id_ = 1;
     boost::unordered_flat_map<uint64_t, Waiter> waiters_;
     boost::unordered_flat_map<std::string, boost::unordered_flat_set<uint64_t>> by_key_;

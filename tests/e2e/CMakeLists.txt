@@ -67,6 +67,7 @@ drover_python_test(NAME without_docker LABEL e2e SCRIPT without_docker_test.py T
 drover_python_test(NAME plugin_new SLOW LABEL compiling PROCESSORS 2 SCRIPT plugin_new_test.py TIMEOUT 600)
 drover_python_test(NAME python_driver SLOW LABEL e2e SCRIPT python_driver_test.py TIMEOUT 600)
 drover_python_test(NAME auto_join LABEL e2e SCRIPT auto_join_test.py TIMEOUT 600)
+drover_python_test(NAME server_memory LABEL e2e SCRIPT server_memory_test.py TIMEOUT 300)
 drover_python_test(NAME members LABEL e2e SCRIPT members_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_page SLOW LABEL e2e SCRIPT cluster_page_test.py TIMEOUT 600)
 drover_python_test(NAME security_page LABEL e2e SCRIPT security_page_test.py TIMEOUT 600)

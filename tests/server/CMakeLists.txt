@@ -9,6 +9,7 @@ drover_test(NAME server PCH SERVER DEPS server-lite simulation jobspec
     server_job_health_test.cpp
     server_job_waits_test.cpp
     server_jobs_test.cpp
+    server_memory_test.cpp
     server_namespaces_test.cpp
     server_nodes_test.cpp
     server_reads_test.cpp

@@ -47,7 +47,7 @@ class EventsTest : public ::testing::Test {
         return out;
     }
     // Writes `count` evaluations in one log entry.
-    uint64_t write_evals(int count, const std::string& name = "other") {
+    uint64_t write_evals(int count, const std::string& name = "other", size_t bytes_each = 0) {
         cmd::Command command;
         for (int i = 0; i < count; ++i) {
             auto& eval = *command.mutable_eval_upsert()->add_evals();
@@ -55,6 +55,7 @@ class EventsTest : public ::testing::Test {
             eval.set_namespace_("default");
             eval.set_job_id(eval.id());
             eval.set_status("complete");
+            eval.set_status_description(std::string(bytes_each, 'x'));
         }
         std::promise<uint64_t> written;
         core_.replica.propose(std::move(command),
@@ -113,7 +114,7 @@ TEST_F(EventsTest, ASubscriberBlocksUntilAMatchingEvent) {
 
 TEST_F(EventsTest, ALaggingSubscriptionIsClosed) {
     const auto first = write_evals(1);
-    write_evals(static_cast<int>(History::kChangesMax));
+    write_evals(2, "large", core_.options.memory.event_buffer() / 2);
     const auto last = write_evals(1);
     const auto late = list(request({}, first - 1));
     ASSERT_FALSE(late);

@@ -177,7 +177,9 @@ class HealthService {
         const auto health = monitor.report();
         auto reports = monitor.server_reports();
         reports[health.leader()] = reporter_.report();
-        return find_server_problems(health, reports, now);
+        auto problems = find_server_problems(health, reports, now);
+        add_memory_problem(monitor.fullest_server(), problems);
+        return problems;
     }
 
     Endpoints& endpoints_;

@@ -363,6 +363,21 @@ ProblemVector find_server_problems(const cluster::OperatorHealth& health,
     return out;
 }
 
+void add_memory_problem(const ServerMemoryUse& fullest, ProblemVector& out) {
+    const auto pressure = fullest.pressure();
+    if (pressure == MemoryPressure::None) return;
+    const char* effect = "New work will be refused if this grows";
+    if (pressure == MemoryPressure::LargestUser)
+        effect = "The namespace that stores the most gets no new work";
+    if (pressure == MemoryPressure::AllUsers) effect = "New work is refused";
+    if (pressure == MemoryPressure::Exhausted) effect = "New work and updates are refused";
+    ProblemSubject(out, fullest.server)
+        .add("server-memory", pressure == MemoryPressure::High ? kSeverityWarning : kSeverityCritical,
+             fmt::format("The server uses {} of {} MB of memory ({}%). {}. Purge jobs, add memory, or run: "
+                         "drover system gc",
+                         fullest.used >> 20U, fullest.limit >> 20U, fullest.percent(), effect));
+}
+
 void add_membership_problems(const State& current, const std::string& region,
                              const std::vector<raft::Peer>& peers,
                              const std::map<std::string, std::string>& region_errors, ProblemVector& out) {

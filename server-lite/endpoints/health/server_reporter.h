@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reports what only this server knows: its certificates, backups, clock, disk and link to the leader.
-// Thread-safe.
+// Reports what only this server knows: its certificates, backups, clock, disk, memory and link to the
+// leader. Thread-safe.
 #pragma once
 #include "base/disk_space.h"
 #include "rpc/certificate_watch.h"
@@ -27,6 +27,9 @@ class ServerReporter {
         out.set_time(replica_.runtime.unix_now());
         out.set_leader_unreachable(leader_probe_.poll());
         if (const auto& dir = replica_.options.data_dir; is_disk_full(dir)) out.set_full_disk(dir);
+        const auto memory = replica_.options.memory.use();
+        out.mutable_memory()->set_used(memory.used);
+        out.mutable_memory()->set_limit(memory.limit);
         return out;
     }
 

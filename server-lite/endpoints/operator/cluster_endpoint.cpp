@@ -154,7 +154,11 @@ void consensus_metrics(Replica& replica, ServerMetrics& metrics, const DutyRef<L
     ports::add_gauge(out, "raft.commitIndex", {}, standing.commit_index);
     ports::add_gauge(out, "raft.appliedIndex", {}, standing.applied_index);
     ports::add_gauge(out, "state.snapshotIndex", {}, standing.snapshot_index);
+    const auto memory = replica.options.memory.use();
+    ports::add_gauge(out, "nomad.memory.used_bytes", {}, memory.used);
+    ports::add_gauge(out, "nomad.memory.limit_bytes", {}, memory.limit);
     if (!term) return;
+    ports::add_gauge(out, "nomad.memory.highest_percent", {}, term->health.fullest_server().percent());
     const auto health = term->health.report();
     ports::add_gauge(out, "nomad.autopilot.healthy", {}, health.healthy());
     ports::add_gauge(out, "nomad.autopilot.failure_tolerance", {}, health.failure_tolerance());

@@ -74,6 +74,7 @@ Status RaftLog::open_core(Stored stored) {
     options.nonce = [this] { return runtime_.random() | 1U; };
     options.heartbeat_ticks = 2;
     options.trailing_entries = options_.trailing_entries;
+    options.trailing_bytes_max = std::min<uint64_t>(options.trailing_bytes_max, options_.memory_bytes / 4);
     core_.emplace(std::move(options), std::move(stored));
     for (todo_ = core_->ready(); !todo_->empty(); todo_ = core_->ready()) {
         DROVER_CHECK(store_todo());

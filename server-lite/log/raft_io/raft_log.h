@@ -27,7 +27,8 @@ struct RaftLogOptions {
     int64_t tick_ns = 50'000'000;  // the election timeout is 10 to 20 ticks
     // A hook that runs before entries or a vote are written. Simulations use it to delay or fail the write.
     std::function<Status()> before_write = {};
-    bool expects_peers = false;  // the configuration says that this server is one of several
+    bool expects_peers = false;          // the configuration says that this server is one of several
+    uint64_t memory_bytes = UINT64_MAX;  // a snapshot is due when the entries in memory exceed this
 };
 
 class RaftLog final : public Consensus {

@@ -8,7 +8,8 @@
 namespace drover::server::raft {
 namespace {
 
-// A snapshot is forced once the in-memory log exceeds both this size and half the last snapshot's size.
+// A snapshot is forced once the in-memory log exceeds both this size and half the last snapshot's size, or
+// exceeds its share of the memory.
 constexpr size_t kLogBytesMax = 128u << 20;
 // If the last snapshot is larger than this, the log must grow by half that snapshot's size before the next.
 constexpr uint64_t kSmallStateBytes = 8u << 20;
@@ -17,7 +18,7 @@ constexpr int64_t kSnapshotRetryNs = 2'000'000'000;  // delay after a damaged or
 }  // namespace
 
 size_t RaftLog::log_bytes_max() const {
-    return std::max<size_t>(kLogBytesMax, snapshot_bytes_ / 2);
+    return std::min<size_t>(std::max<size_t>(kLogBytesMax, snapshot_bytes_ / 2), options_.memory_bytes);
 }
 
 // Whether to take a snapshot now. The larger the state, the rarer the snapshots; otherwise a busy server
