@@ -181,6 +181,7 @@ TEST_F(ServerMemory, AnExhaustedServerStillRunsAndStopsAcceptedWork) {
     add_parameterized("convert");
     percent_ = 95;
     testing::FakeClient client(*router_);
+    client.beat = true;
     ASSERT_TRUE(client.register_node());
     const auto allocs = client.wait_for_allocs(1);
     ASSERT_EQ(allocs.size(), 1U);
