@@ -121,7 +121,9 @@ Status Fsm::restore(const raft::RecordSource& source) {
     const bool has_state = store_.snapshot()->index > 0;
     bool withdrawn = false;
     auto loaded = load(source, [&] {
-        if (!has_state || withdrawn || memory_.use().pressure() < MemoryPressure::AllUsers) return;
+        const bool is_short =
+            memory_.use().pressure() >= MemoryPressure::AllUsers;  // also returns freed pages
+        if (!has_state || withdrawn || !is_short) return;
         log::info("server", "freeing the former state to load a snapshot; requests wait until it is loaded");
         store_.withdraw();
         withdrawn = true;
