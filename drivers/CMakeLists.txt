@@ -8,6 +8,7 @@ drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
     common/command_path.cpp
     common/isolation.cpp
     common/limits.cpp
+    common/mount_flags.cpp
     common/mount_targets.cpp
     common/run_dir.cpp
     common/users.cpp

@@ -32,7 +32,8 @@ json mount(std::string destination, std::string type, std::string source, std::v
 
 // A bind mount with what is mounted below its source. "ro" alone is about the top one: what lies below would stay
 // writable, but for "rro" and its like. Kernels before 5.12 have no call for those.
-json bind_mount(std::string destination, std::string source, const std::vector<std::string>& options) {
+json bind_mount(std::string destination, std::string source, const std::vector<std::string>& options,
+                const std::vector<std::string>& source_options = {}) {
     static const bool recursive = ::syscall(SYS_mount_setattr, -1, nullptr, 0, nullptr, 0) != 0 && errno != ENOSYS;
     std::vector<std::string> all = {"rbind"};
     for (const std::string& option : options) {
@@ -40,6 +41,8 @@ json bind_mount(std::string destination, std::string source, const std::vector<s
         if (recursive && (option == "ro" || option == "nosuid" || option == "nodev" || option == "noexec"))
             all.push_back("r" + option);
     }
+    for (const std::string& option : source_options)
+        if (std::ranges::count(all, option) == 0) all.push_back(option);
     return mount(std::move(destination), "bind", std::move(source), std::move(all));
 }
 
@@ -73,14 +76,17 @@ json all_mounts(const Bundle& bundle) {
     else
         out.push_back(
             mount("/sys", "sysfs", "sysfs", {"nosuid", "noexec", "nodev", bundle.privileged ? "rw" : "ro"}));
-    for (const Overlay& overlay : bundle.overlays)
+    for (const Overlay& overlay : bundle.overlays) {
         out.push_back(mount(overlay.destination, "overlay", "overlay",
                             {"nosuid", "nodev", "lowerdir=" + overlay_path(overlay.lower),
                              "upperdir=" + overlay_path(overlay.layer + "/upper"),
                              "workdir=" + overlay_path(overlay.layer + "/work")}));
+        if (overlay.noexec) out.back()["options"].push_back("noexec");
+    }
     for (const BindMount& bind : bundle.mounts)
-        out.push_back(bind.type.empty() ? bind_mount(bind.destination, bind.source, bind.options)
-                                        : mount(bind.destination, bind.type, bind.source, bind.options));
+        out.push_back(bind.type.empty()
+                          ? bind_mount(bind.destination, bind.source, bind.options, bind.source_options)
+                          : mount(bind.destination, bind.type, bind.source, bind.options));
     return out;
 }
 

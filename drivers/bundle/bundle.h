@@ -25,6 +25,9 @@ struct BindMount {
     std::string destination;           // in the container
     std::vector<std::string> options;  // beside rbind: "ro", "nosuid", "rprivate", ...
     std::string type = {};             // if set, a new file system of this type is mounted instead
+    // The task must be able to run these files even if the agent's directories are mounted noexec.
+    bool holds_programs = false;
+    std::vector<std::string> source_options = {};  // set by write_config(); not applied to submounts
     friend bool operator==(const BindMount&, const BindMount&) = default;
 };
 
@@ -37,6 +40,7 @@ struct Overlay {
     std::string lower;        // on this machine, never changed
     std::string layer;        // has upper/ and work/, which are this overlay's alone
     std::string destination;  // in the container
+    bool noexec = false;
     friend bool operator==(const Overlay&, const Overlay&) = default;
 };
 

@@ -9,8 +9,30 @@
 #include "base/files.h"
 #include "base/json.h"
 #include "base/strings.h"
+#include "drivers/common/mount_flags.h"
 
 namespace drover::drivers::oci {
+namespace {
+
+// Once a bind mount has any flag, runc sets exactly the given ones.
+Status find_source_options(Bundle& bundle) {
+    for (BindMount& mount : bundle.mounts) {
+        if (!mount.type.empty()) continue;
+        auto found = mount_restrictions(mount.source);
+        if (!found) {
+            // The runtime reports a missing source, and does not remount a plain writable volume.
+            if (found.error().code() == Code::NotFound || std::ranges::count(mount.options, "ro") == 0)
+                continue;
+            return std::move(found).error().context("mount " + mount.destination);
+        }
+        mount.source_options = std::move(found->options);
+        // In a user namespace, the kernel refuses to drop any.
+        if (mount.holds_programs && !bundle.id_map) std::erase(mount.source_options, "noexec");
+    }
+    return {};
+}
+
+}  // namespace
 
 constexpr const char* kScratchLink = "scratch";
 
@@ -32,7 +54,8 @@ std::string writable_dir(const std::string& dir) {
     return link ? link->link_target().value_or(dir) : dir;
 }
 
-Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle) {
+Status write_config(const std::string& dir, const std::string& secret, Bundle bundle) {
+    DROVER_CHECK(find_source_options(bundle));
     if (std::ranges::count(bundle.hooks, "poststop", &cdi::Hook::stage) > 0)
         DROVER_CHECK(write_file(join_path(dir, kPoststopMarker), ""));
     // Write a new file and rename it over the old one. If the plugin crashed during an earlier start of this

@@ -11,8 +11,8 @@ namespace drover::drivers::oci {
 inline constexpr char kPoststopMarker[] = "poststop";
 
 // Writes the bundle's config.json. If the path `secret` is not empty, the content is written there instead,
-// and config.json becomes a symlink to it.
-Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle);
+// and config.json becomes a symlink to it. Each bind mount keeps the restrictions of its source's mount.
+Status write_config(const std::string& dir, const std::string& secret, Bundle bundle);
 
 // Creates the directory for what the task can write: its root and writable layers. That is the bundle's `dir`
 // itself, unless the task has a scratch directory.

@@ -9,6 +9,7 @@
 
 #include "base/files.h"
 #include "drivers/bundle/task_bundle.h"
+#include "drivers/common/mount_flags.h"
 #include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::drivers::oci {
@@ -121,9 +122,11 @@ Status add_setup_layers(const HostView& host, const std::string& dir, Bundle& bu
                 if (point.starts_with(source + "/") && path_exists(point))  // trusted path: configured
                     nested.push_back({point, entry.destination + point.substr(source.size()), bind->options});
         }
+        DROVER_TRY(const auto restrictions, mount_restrictions(entry.source));
+        const bool noexec = !bind->holds_programs && std::ranges::count(restrictions.options, "noexec") > 0;
         bundle.mounts.insert(bundle.mounts.erase(bind), nested.begin(), nested.end());
-        bundle.overlays.push_back(
-            {entry.source, join_path(dir, std::to_string(bundle.overlays.size())), entry.destination});
+        bundle.overlays.push_back({entry.source, join_path(dir, std::to_string(bundle.overlays.size())),
+                                   entry.destination, noexec});
         bundle.readonly_paths.push_back(entry.destination);
     }
     return {};

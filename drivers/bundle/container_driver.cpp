@@ -405,10 +405,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     if (!isolation.readonly_rootfs.has_value())
         DROVER_CHECK(root_files(dir).restore(task.id, files, task.alloc_dir));
     DROVER_CHECK(check_mount_targets(task, bundle));
-    if (bundle.id_map) {
-        DROVER_CHECK(expose_root(dir, *bundle.id_map, bundle));
-        repeat_locked_options(bundle);
-    }
+    if (bundle.id_map) DROVER_CHECK(expose_root(dir, *bundle.id_map, bundle));
     DROVER_TRY(bundle.root, real_path(bundle.root));  // runc takes no symlinks in it
     DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
     DROVER_CHECK(write_config(dir, secret, bundle));

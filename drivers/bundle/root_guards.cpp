@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/bundle/root_guards.h"
 
-#include <sys/statvfs.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 
@@ -47,18 +47,6 @@ std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& hos
         }
     }
     return paths;
-}
-
-void repeat_locked_options(Bundle& bundle) {
-    for (BindMount& mount : bundle.mounts) {
-        struct statvfs info {};
-        // trusted path: only the flags are read
-        if (!mount.type.empty() || ::statvfs(mount.source.c_str(), &info) != 0) continue;
-        for (const auto& [flag, option] :
-             {std::pair(ST_NOSUID, "nosuid"), std::pair(ST_NODEV, "nodev"), std::pair(ST_NOEXEC, "noexec")})
-            if ((info.f_flag & flag) != 0 && std::ranges::count(mount.options, option) == 0)
-                mount.options.emplace_back(option);
-    }
 }
 
 Status pin_task_writable(const HostView& host, const std::string& dir, Bundle& bundle) {

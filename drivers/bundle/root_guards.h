@@ -16,8 +16,4 @@ std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& hos
 // instead (see PinnedFiles).
 Status pin_task_writable(const HostView& host, const std::string& dir, Bundle& bundle);
 
-// Adds the restrictions of each source's mount to its bind mount. In a user namespace, the kernel refuses a
-// remount that would drop one.
-void repeat_locked_options(Bundle& bundle);
-
 }  // namespace drover::drivers::oci

@@ -51,8 +51,14 @@ Result<std::vector<std::string>> propagation(const std::string& mode) {
                       "propagation_mode: expected private, host-to-task or bidirectional, found \"{}\"", mode);
 }
 
+BindMount program_mount(std::string source, std::string destination, std::vector<std::string> options) {
+    return {std::move(source), std::move(destination), std::move(options), "", true};
+}
+
 // What the root is made of: read-only, or with a layer above each directory that takes what the task writes.
-void add_root(const HostView& host, bool writable, const std::string& layers, Bundle& bundle) {
+void add_root(const HostView& host, const IsolationTaskConfig& config, const std::string& layers,
+              Bundle& bundle) {
+    const bool writable = config.readonly_rootfs == false;
     bundle.writable_root = writable;
     for (const HostView::Entry& entry : host.entries) {
         if (entry.writable)
@@ -64,13 +70,16 @@ void add_root(const HostView& host, bool writable, const std::string& layers, Bu
             // Private: what the machine mounts below it later would come as it is, writable.
             bundle.mounts.push_back({entry.source, entry.destination, {"ro", "nosuid", "nodev", "rprivate"}});
     }
+    for (BindMount& mount : bundle.mounts)
+        mount.holds_programs = !config.image_dir.empty() || host.is_task_writable(mount.source);
 }
 
 // The task's own directories, then what the agent adds (volumes, devices' files).
 Status add_mounts(const sdk::TaskConfig& task, std::vector<BindMount>& mounts) {
-    mounts.push_back({task.shared_alloc_dir(), "/alloc", {"nosuid", "nodev", "rprivate"}});
+    mounts.push_back(program_mount(task.shared_alloc_dir(), "/alloc", {"nosuid", "nodev", "rprivate"}));
     for (const char* name : {"local", "tmp"})
-        mounts.push_back({join_path(task.task_dir(), name), std::string("/") + name, {"nosuid", "nodev", "rprivate"}});
+        mounts.push_back(program_mount(join_path(task.task_dir(), name), std::string("/") + name,
+                                       {"nosuid", "nodev", "rprivate"}));
     // In memory, and mounted with the same options: in a user namespace nobody may take one away.
     mounts.push_back(
         {join_path(task.task_dir(), "secrets"), "/secrets", {"nosuid", "nodev", "noexec", "rprivate"}});
@@ -218,7 +227,7 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
     if (bundle.uid != 0) {
         DROVER_TRY(bundle.held_capabilities, non_root_capabilities(bundle.capabilities, config.cap_add));
     }
-    add_root(host, config.readonly_rootfs == false, dir + "/layers", bundle);
+    add_root(host, config, dir + "/layers", bundle);
     DROVER_CHECK(check_task_dirs(task));
     DROVER_CHECK(add_mounts(task, bundle.mounts));
     // Not a bind mount, whose source another task could replace with a link to a host directory.
@@ -260,7 +269,7 @@ std::vector<ViewEntry> view_of(const Bundle& bundle, const HostView& host) {
 
 std::vector<ViewEntry> view_of(const HostView& host) {
     Bundle bundle;
-    add_root(host, false, "", bundle);
+    add_root(host, {}, "", bundle);
     return view_of(bundle, host);
 }
 

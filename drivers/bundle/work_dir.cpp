@@ -25,7 +25,10 @@ Status enter_work_dir_as_user(const std::string& shim, const std::string& dir, C
     DROVER_CHECK(files.write("start", program, {0755}));
     if (const auto root = Directory::open(bundle.root))
         DROVER_CHECK(root->remove_all(kWorkDirLauncher));  // an image may have a symlink there
-    bundle.mounts.push_back({dir + "/start", kWorkDirLauncher, {"ro", "rprivate"}});
+    bundle.mounts.push_back({.source = dir + "/start",
+                             .destination = kWorkDirLauncher,
+                             .options = {"ro", "rprivate"},
+                             .holds_programs = true});
     bundle.args.insert(
         bundle.args.begin(),
         {kWorkDirLauncher, lookup == CommandLookup::TaskFirst ? "chdir-search" : "chdir", bundle.work_dir});

@@ -25,6 +25,7 @@ drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sd
     log_parser.cpp
     log_spool.cpp
     pause_image.cpp
+    read_only_copies.cpp
     single_tar.cpp
 )
 add_dependencies(drover_drivers_docker drover-pause)

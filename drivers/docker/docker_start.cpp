@@ -21,6 +21,7 @@
 #include "drivers/docker/docker_driver.h"
 #include "drivers/docker/docker_request.h"
 #include "drivers/docker/docker_user.h"
+#include "drivers/docker/read_only_copies.h"
 #include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
 
@@ -30,6 +31,7 @@ namespace {
 constexpr int32_t kHandleVersion = 1;
 constexpr char kRecordFile[] = "/record";
 constexpr char kPinnedMounts[] = "/mounts";
+constexpr char kReadOnlyCopies[] = "/read-only";
 constexpr char kNewVolumesFile[] = "/new-volumes";  // a name a line
 
 // For people who look at a stored handle; recovery needs the task's id only.
@@ -151,6 +153,7 @@ Status DockerDriver::prefetch_task(const sdk::TaskConfig& task) {
 }
 
 Status DockerDriver::remove_task_dir(const std::string& dir) {
+    DROVER_CHECK(unmount_read_only_copies(dir + kReadOnlyCopies));
     DROVER_CHECK(sdk::unmount_memory_dir(dir + kPinnedMounts));
     return remove_tree(dir);
 }
@@ -243,6 +246,7 @@ Result<sdk::StartedTask> DockerDriver::run_container(Core& core, const sdk::Task
         return std::move(ran).error().context("start container").with_retry(again ? Retry::Yes : Retry::No);
     }
     // The container has its own mounts now. After a failure here, remove_task_dir() tries again.
+    static_cast<void>(unmount_read_only_copies(dir + kReadOnlyCopies));
     static_cast<void>(sdk::unmount_memory_dir(dir + kPinnedMounts));
     auto running = core.engine->inspect(id);
     keep_volumes(core, dir, running ? running->volumes : std::vector<std::string>());
@@ -292,8 +296,25 @@ Result<std::string> DockerDriver::make_container(Core& core, const sdk::TaskConf
     DROVER_CHECK(pins.mount());
     DROVER_CHECK(check_mount_targets(spec));
     DROVER_CHECK(note_new_volumes(core, spec, dir));
-    auto id = create_named(core, task, body,
-                           config.container_exists_attempts.value_or(this->config().container_exists_attempts));
+    ReadOnlyCopies copies{.spec = spec, .replaced = {}, .left = {}};
+    if (const auto daemon = daemon_info(); !daemon || !daemon->maps_users) {  // such a daemon keeps the flags
+        DROVER_TRY(copies, mount_read_only_copies(dir + kReadOnlyCopies, spec));
+    }
+    DROVER_TRY(const auto body_with_copies, docker_request(copies.spec, task, config, plugin, facts));
+    const auto attempts = config.container_exists_attempts.value_or(this->config().container_exists_attempts);
+    auto id = create_named(core, task, body_with_copies, attempts);
+    const bool copies_unseen = !id && id.error().message().find(dir + kReadOnlyCopies) != std::string::npos;
+    if (copies_unseen) {
+        copies.left.insert(copies.left.end(), copies.replaced.begin(), copies.replaced.end());
+        id = create_named(core, task, body, attempts);
+    }
+    if (id && !copies.left.empty())
+        tell(task.id, task.alloc_id, task.name,
+             fmt::format(
+                 "Docker may drop nosuid, nodev and noexec from the read-only mounts at {}. To keep "
+                 "them, run the agent as root in the daemon's mount namespace, and use no SELinux label",
+                 join(copies.left, ", ")),
+             {});
     if (id) return id;
     Error error = std::move(id).error();
     // The image went away between the look and now.

@@ -4,6 +4,7 @@
 #include <sched.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 
 #include <csignal>
@@ -51,8 +52,11 @@ const Backend& backend_named(std::string_view name) {
 
 Status bind_into_jail(const std::string& source, const std::string& target, bool read_only) {
     struct stat info {};
-    if (::stat(source.c_str(), &info) != 0) return Error::from_errno(source);
-    const unsigned long flags = MS_BIND | MS_REMOUNT | MS_NOSUID | MS_NODEV | (read_only ? MS_RDONLY : 0);
+    struct statvfs source_mount {};
+    if (::stat(source.c_str(), &info) != 0 || ::statvfs(source.c_str(), &source_mount) != 0)
+        return Error::from_errno(source);
+    const unsigned long flags = MS_BIND | MS_REMOUNT | MS_NOSUID | MS_NODEV | (read_only ? MS_RDONLY : 0) |
+                                ((source_mount.f_flag & ST_NOEXEC) != 0 ? MS_NOEXEC : 0);
     if ((S_ISDIR(info.st_mode) ? ::mkdir(target.c_str(), 0755) : ::mknod(target.c_str(), S_IFREG, 0)) != 0 ||
         ::mount(source.c_str(), target.c_str(), nullptr, MS_BIND, nullptr) != 0 ||
         ::mount(nullptr, target.c_str(), nullptr, flags, nullptr) != 0)

@@ -6,7 +6,6 @@
 #include "base/files.h"
 #include "base/hash.h"
 #include "drivers/bundle/bundle_files.h"
-#include "drivers/bundle/root_guards.h"
 #include "drivers/bundle/seccomp.h"
 
 namespace drover::drivers::oci {
@@ -102,7 +101,6 @@ Status write_userns_config(const sdk::TaskConfig& task, const IdMap& ids, const 
     // A user namespace cannot join or configure the allocation's network. The runtime starts in it instead.
     bundle.network.reset();
     bundle.sysctls.clear();
-    repeat_locked_options(bundle);
     for (const auto& output : {task.stdout_path, task.stderr_path})  // images reopen /dev/stdout
         if (const auto fifo = find_trusted(output); fifo && S_ISFIFO(fifo->mode))
             DROVER_CHECK(fifo->set_owner({shift + bundle.uid, shift + bundle.gid}));

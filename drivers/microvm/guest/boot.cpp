@@ -5,6 +5,7 @@
 #include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -129,12 +130,16 @@ void bind_mount(std::string_view payload) {
     const std::string source(payload.substr(0, payload.find('\0')));
     const std::string target(payload.substr(source.size() + 1));
     struct stat info {};
-    if (::stat(source.c_str(), &info) != 0) fail(errno_text("volumes: " + source));
+    struct statvfs source_mount {};
+    if (::stat(source.c_str(), &info) != 0 || ::statvfs(source.c_str(), &source_mount) != 0)
+        fail(errno_text("volumes: " + source));
+    // A remount drops the flags that it does not repeat. These three have the same values as MS_NOSUID etc.
+    const unsigned long kept = source_mount.f_flag & (ST_NOSUID | ST_NODEV | ST_NOEXEC);
     make_dirs(S_ISDIR(info.st_mode) ? target : target.substr(0, target.rfind('/')));
     if (!S_ISDIR(info.st_mode)) ::close(::open(target.c_str(), O_CREAT | O_NONBLOCK | O_CLOEXEC, 0644));
     if (::mount(source.c_str(), target.c_str(), nullptr, MS_BIND, nullptr) != 0 ||
         (read_only &&
-         ::mount(nullptr, target.c_str(), nullptr, MS_BIND | MS_REMOUNT | MS_RDONLY, nullptr) != 0))
+         ::mount(nullptr, target.c_str(), nullptr, MS_BIND | MS_REMOUNT | MS_RDONLY | kept, nullptr) != 0))
         fail(errno_text("volumes: mount " + source + " at " + target));
 }
 
