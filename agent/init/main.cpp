@@ -83,7 +83,7 @@ class Init {
         if (signal == kStopRequest)
             stop();
         else if (signal == kWarnRequest)
-            send(settings_["warn"], number("warning_signal"));
+            warn(settings_["warn"], number("warning_signal"));
         else if (signal == SIGRTMIN && info.si_code == SI_QUEUE)
             send(kTargets[static_cast<size_t>(info.si_int / NSIG) % kTargets.size()], info.si_int % NSIG);
         else if (signal > 0 && signal != SIGCHLD)
@@ -96,6 +96,18 @@ class Init {
         if (target == "steps")
             for (const auto& process : task_processes())
                 if (process.name == kStepProcessName) ::sigqueue(process.pid, SIGRTMIN, {signal});
+    }
+
+    // The run ends with its command, so a launcher that died of the warning would take its workers along.
+    void warn(std::string_view target, int signal) const {
+        if (target != "all" || exit_code_ || !is_unprepared_for(command_, signal))
+            return send(target, signal);
+        for (const auto& process : task_processes())
+            if (process.pid != command_) ::kill(process.pid, signal);
+        std::fputs(
+            "drover: the command has no handler for the warning signal, so only the run's other "
+            "processes received it\n",
+            stderr);
     }
 
     // Many programs take a second signal as a demand to exit without cleaning up.

@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -79,6 +80,21 @@ void signal_all(int signal) {
         ::kill(-1, signal);
     else
         for (const auto& process : task_processes()) ::kill(process.pid, signal);
+}
+
+bool is_unprepared_for(pid_t pid, int signal) {
+    if (signal <= 0 || signal == SIGKILL || signal == SIGSTOP || signal == SIGCONT) return false;
+    const auto dir = "/proc/" + std::to_string(pid), status = read_text(dir + "/status");
+    for (const std::string key : {"\nSigCgt:", "\nSigIgn:", "\nSigBlk:"}) {
+        const size_t at = status.find(key);
+        if (at == std::string::npos) return false;
+        const uint64_t mask = std::strtoull(status.c_str() + at + key.size(), nullptr, 16);
+        if (((mask >> (signal - 1)) & 1U) != 0) return false;
+    }
+    // During sigwait(), its signals do not show as blocked. Where the kernel hides the current system call,
+    // a process with children is taken for a launcher.
+    const auto call = read_text(dir + "/syscall");
+    return call.empty() ? task_processes().size() > 1 : to_number(call) != SYS_rt_sigtimedwait;
 }
 
 Usage measure() {

@@ -18,6 +18,8 @@ struct Process {
 };
 std::vector<Process> task_processes();  // without this one
 void signal_all(int signal);
+// Returns true if the process does not catch, ignore, block or wait for the signal, although it could.
+bool is_unprepared_for(pid_t pid, int signal);
 
 struct Usage {
     int64_t memory_bytes = 0, cpu_ns = 0, memory_kills = 0;
