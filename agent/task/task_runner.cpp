@@ -215,6 +215,7 @@ TaskContext TaskRunner::make_context(sdk::Capabilities capabilities) const {
         .network = network_,
         .shared_cpus = deps_.cores->now(),
         .deadline_ns = deadline(),
+        .resumes = record().resumes(),
         .owner = {},
         .env = {},
         .config = {},
@@ -277,7 +278,11 @@ void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
     if (!hooks_) hooks_ = make_task_hooks(*this, deps_.pool, deps_.hooks);
     hooks_left_ = true;
     hooks_->prestart([this](size_t row, const Status& status) {
-        if (status) return decode_config();
+        if (status) {
+            for (const auto& notice : std::exchange(hook_context_->notices, {}))
+                emit_event(events::task_setup(unix_now(), notice));
+            return decode_config();
+        }
         const Hook& failed = deps_.hooks[row];
         if (failed.failure == HookFailure::Download)
             return setup_failed(events::failed_download(unix_now(), status.error().message()),

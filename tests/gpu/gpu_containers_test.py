@@ -197,8 +197,8 @@ class Containers(unittest.TestCase):
                   "echo $CUDA_VISIBLE_DEVICES $NVIDIA_VISIBLE_DEVICES")
         for driver in ("exec", "docker"):
             self.assertEqual(self.result(self.submit(script, [H100, T4], driver)), "0,1 GPU-a,GPU-b")
-        own = self.submit(script, [H100, T4], env={"CUDA_VISIBLE_DEVICES": "1"})
-        self.assertEqual(self.result(own), "1 GPU-a,GPU-b")
+        own = self.submit(script, [H100, T4], env={"CUDA_VISIBLE_DEVICES": "1,0"})
+        self.assertEqual(self.result(own), "1,0 GPU-a,GPU-b")
 
     def test_submit_selects_a_gpu_and_names_it(self) -> None:
         submit = ("submit", "-gpus", "1", "-memory", "64M")

@@ -59,6 +59,15 @@ std::string indexes_for(const std::string& list) {
     return list.empty() ? "" : join(items, ",");
 }
 
+// Returns true if `value` lists each GPU of `assigned` once, by its ID or its index, and nothing else.
+bool names_exactly(const std::string& value, const std::string& assigned) {
+    const auto ids = split(assigned, ',');
+    auto named = split(value, ',');
+    for (auto& item : named)
+        if (const auto index = parse_uint(item); index && *index < ids.size()) item = ids[*index];
+    return std::ranges::is_permutation(named, ids);
+}
+
 bool sees_only_own_devices(const TaskContext& context) {
     const auto& config = context.task->config().fields();
     const auto privileged = config.find("privileged");
@@ -81,15 +90,22 @@ void number_gpus(TaskContext& context) {
     if (given.contains(rocr) && !given.contains(hip) && !own.contains(hip) &&
         (!own.contains(cuda) || own.at(cuda) == indexes_for(given[rocr])))
         set(hip, indexes_for(given[rocr]));
-    if (!given.contains(cuda) || !sees_only_own_devices(context) || given.contains(kMpsPipes) ||
-        given[cuda].find("MIG-") != std::string::npos)
-        return;
+    if (!given.contains(cuda)) return;
+    const auto wanted = own.contains(cuda) ? interpolate(own.at(cuda), context.env) : "";
+    const bool is_exact = own.contains(cuda) && names_exactly(wanted, given[cuda]);
+    const bool may_number = sees_only_own_devices(context) && !given.contains(kMpsPipes) &&
+                            given[cuda].find("MIG-") == std::string::npos;
     const auto& options = context.client->options();
     const auto style = options.find("gpu.visible_devices");
-    if (own.contains(cuda))
-        set(cuda, interpolate(own.at(cuda), context.env));
-    else if (style != options.end() && style->second == "index")
+    if (may_number && is_exact)
+        set(cuda, wanted);
+    else if (may_number && style != options.end() && style->second == "index")
         set(cuda, indexes_for(given[cuda]));
+    if (own.contains(cuda) && !is_exact)
+        context.notices.push_back(fmt::format(
+            "The job's {}={:?} does not name exactly the task's GPUs, and was replaced with {:?}. "
+            "Remove it from the job, or narrow it in the task's command",
+            cuda, own.at(cuda), given[cuda]));
 }
 
 bool uses_host_network(const TaskContext& context) {
