@@ -6,6 +6,13 @@
 #include "model/clock_skew.h"
 
 namespace drover::agent {
+namespace {
+
+uint32_t most_resumes(const std::vector<TaskView>& tasks) {
+    return tasks.empty() ? 0 : std::ranges::max_element(tasks, {}, &TaskView::resumes)->resumes;
+}
+
+}  // namespace
 
 // A gang's deadline is a time on the servers' clock. If this node's clock seems to differ, the limit counts
 // from the allocation's arrival instead. Should it merely have arrived late, the servers stop it in time.
@@ -17,12 +24,20 @@ void AllocMachine::start_gang_clock(int64_t received_at_ns) {
 
 int64_t AllocMachine::deadline(int64_t now_ns) const {
     if (spec_.max_run_duration_ns == 0) return 0;
-    return (record_.first_started_at_ns() != 0 ? record_.first_started_at_ns() : now_ns) +
-           spec_.max_run_duration_ns;
+    const bool has_begun =
+        record_.first_started_at_ns() != 0 && most_resumes(tasks_) <= record_.limit_renewals();
+    return (has_begun ? record_.first_started_at_ns() : now_ns) + spec_.max_run_duration_ns;
 }
 
 void AllocMachine::apply_time_limit() {
     if (spec_.max_run_duration_ns == 0 || all_dead(tasks_)) return;
+    // Like any requeue, one in place has a new limit. It begins once the task may start again.
+    if (const uint32_t resumes = most_resumes(tasks_); resumes > record_.limit_renewals()) {
+        if (shutdown_ || !contacted_) return;
+        record_.set_limit_renewals(resumes);
+        record_.set_first_started_at_ns(now_ns_);
+        persist();
+    }
     if (record_.first_started_at_ns() == 0) {
         int64_t first = 0;
         for (const auto& task : tasks_)

@@ -350,6 +350,28 @@ TEST(StopWarning, IsSentOncePerLimitAcrossAgentRestarts) {
     EXPECT_EQ(node.wait(59 * kMinute), "warn work: its time limit ends in 5m0s");
 }
 
+TEST(NodeShutdown, ARequeuedRunResumesInPlaceWithANewLimitAndWarning) {
+    ShutdownNode node;
+    with_warning(node).task_spec("work").requeue = false;
+    node.task_spec("work").resumes_after_shutdown = true;
+    node.start();
+    for (const char* boot : {"second", "third"}) {
+        EXPECT_EQ(node.wait(55 * kMinute), "warn work: its time limit ends in 5m0s");
+        node.send(alloc_event::NodeShutdown{});
+        node.exit("work");
+        EXPECT_TRUE(node.stopped());
+        EXPECT_EQ(node.last_event("work"), "Requeued");
+        EXPECT_EQ(node.next_agent(boot), "");
+        EXPECT_EQ(node.wait(2 * kHour), "") << "no limit applies while it waits for a server";
+        EXPECT_EQ(node.send(alloc_event::ServerContact{}), "start work");
+    }
+    node.wait(30 * kMinute);
+    node.next_agent("third");
+    node.send(alloc_event::ServerContact{});
+    node.send("work", task_event::Recovered{});
+    EXPECT_EQ(node.wait(30 * kMinute), "deregister, signal work") << "an agent's restart renews nothing";
+}
+
 TEST(StopWarning, DelaysAPreemptionOnlyUntilTheUrgentStopTimeout) {
     ShutdownNode node;
     with_warning(node).start();

@@ -125,6 +125,7 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     const auto cause = model::end_cause(record.state());
     view.succeeded = cause == model::END_SUCCEEDED;
     view.interrupted = cause == model::END_INTERRUPTED;
+    view.resumes = record.resumes();
     if (const auto warned = record.hooks().find(kWarningStateKey); warned != record.hooks().end())
         view.warned = warned->second;
     return view;

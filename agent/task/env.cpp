@@ -168,7 +168,7 @@ void add_run(TaskEnv& env, const EnvInput& in) {
     if (!in.task.has_init()) return;
     env.env["DROVER_RUN_NUMBER"] = std::to_string(in.alloc.job().run_number());
     env.env["DROVER_INDEX_NUMBER"] = std::to_string(in.alloc.job().run_number() + index);
-    env.env["DROVER_RESTART_COUNT"] = std::to_string(in.alloc.earlier_attempts());
+    env.env["DROVER_RESTART_COUNT"] = std::to_string(in.alloc.earlier_attempts() + in.resumes);
 }
 
 std::map<std::string, std::string> merged_meta(const EnvInput& in) {

@@ -79,7 +79,8 @@ Status env_hook(TaskContext& context) {
                    .secrets_dir = own_root ? "/secrets" : task_root + "/secrets",
                    .parent_cgroup = context.cgroup_parent,
                    .host_env = {},
-                   .deadline_ns = context.deadline_ns};
+                   .deadline_ns = context.deadline_ns,
+                   .resumes = context.resumes};
     if (context.capabilities.fs_isolation != sdk::FsIsolation::Image) {
         input.host_env = host_environment(*context.client);
     } else if (!context.has_image_users()) {

@@ -132,6 +132,7 @@ void Client::advance_shutdown(int seconds) {
     }
     if (!stopped && seconds < 200) return after(kSecond, [this, seconds] { advance_shutdown(seconds + 1); });
     ledger.check("a shutdown ends in time", stopped, node_.name());
+    for (const auto& [id, runner] : runners) runner->check_shutdown(world.unix_now() - seconds * kSecond);
     const bool reboots = reboots_;
     power_off();
     if (reboots) boot();

@@ -30,6 +30,7 @@ class Runner : public std::enable_shared_from_this<Runner> {
     void input(const std::string& task, const agent::TaskInput& event);
     void servers_silent(int64_t for_ns) { input(agent::alloc_event::ServersSilent{for_ns, received_at_}); }
     void deliver_exits();
+    void check_shutdown(int64_t began_at);  // once the tasks have stopped
     void write_status(model::Allocation& out) const;
     std::vector<agent::TaskView> views() const;
     const agent::AllocMachine& machine() const { return machine_; }

@@ -44,6 +44,7 @@ struct Attempt {
     int64_t reported_at = 0;  // when the servers stored its end
     int64_t taken_at = 0;     // when an update, a drain or a rolling restart last took it out of service
     int64_t restart_began_at = 0;
+    int64_t requeued_at = 0;  // when a shutdown last requeued it in place
     bool was_healthy = false, stopped_by_hand = false;
 
     const model::TaskGroup& group() const { return *model::find_group(alloc->job(), alloc->task_group()); }

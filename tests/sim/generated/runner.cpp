@@ -88,6 +88,13 @@ void Runner::perform(const agent::AllocAction& action) {
         after(kMillisecond, [this, event] { input(event); });
     };
     if (const auto* persist = std::get_if<Persist>(&action)) {
+        const bool times_out = persist->record.stop_cause() == model::END_TIMED_OUT &&
+                               client_.store[attempt.id].record.stop_cause() != model::END_TIMED_OUT;
+        if (times_out && attempt.requeued_at != 0)
+            client_.ledger.check(
+                "a requeue renews the time limit",
+                client_.world.unix_now() >= attempt.requeued_at + attempt.group().max_run_duration(),
+                describe(attempt));
         client_.store[attempt.id].alloc = attempt.alloc;
         client_.store[attempt.id].record = persist->record;
         reply(alloc_event::Stored{});
@@ -170,6 +177,18 @@ void Runner::report() {
     }
     client_.report(update);
     if (machine_.record().terminal_at_ns() != 0) client_.on_ended(attempt.id);
+}
+
+void Runner::check_shutdown(int64_t began_at) {
+    const auto& group = attempt.group();
+    const bool is_requeued_run = group.requeue() && group.tasks(0).has_init() &&
+                                 group.restart_policy().attempts() == 0 && group.gang().empty();
+    const auto* process = is_requeued_run && tasks_.contains("main") ? find_process("main") : nullptr;
+    if (!process || !process->told_to_stop || process->ended_at <= began_at) return;
+    const auto& main = tasks_.at("main").machine;
+    if (main.record().kill()) return;  // it had another cause to end, such as a stop or a failed device
+    client_.ledger.check("a shutdown keeps a requeued run's files", !main.dead(), describe(attempt));
+    attempt.requeued_at = client_.world.unix_now();
 }
 
 Process* Runner::find_process(const std::string& task) {
