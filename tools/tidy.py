@@ -22,7 +22,7 @@ LINES_MAX = 500
 SOURCE = (".h", ".cpp", ".c")
 HEADED = (".hcl", ".mod")  # have an SPDX line too, but for the tests' data, which is as it was written or recorded
 DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/", "tests/released/eb9e835e/",
-        "tests/released/1e678f71/")
+        "tests/released/1e678f71/", "tests/released/e356be77/")
 # Banned in rooms that must be pure: no clock, thread, randomness, environment or file of their own.
 PURE = ("server-lite/membership/gossip/", "server-lite/log/raft/", "server-lite/fsm/", "server-lite/state/",
         "server-lite/admission/", "server-lite/testing/gossip_simulation", "simulator/replay/",

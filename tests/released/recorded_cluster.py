@@ -58,17 +58,27 @@ class ReleasedMachine(EnrolledAgent, ReleasedAgent):
         super().__init__(name, (recorded / "agent.hcl").read_text())
         self.token = release.load("index.json")["secrets"]["management"]
         self.flags = ["-config", shutil.copy(recorded / "cluster.hcl", self.dir)]
-        if name in SERVERS:
+        if Path(self.data_dir, "server").exists():
             self.user, self.program = os.stat(self.data_dir).st_uid, str(SERVER_PROGRAM)
             subprocess.run(["chown", "-R", str(self.user), self.dir], check=True)
+        self.env["NOMAD_CACERT"] = f"{self.data_dir}/tls/ca.pem"
 
 
 def changed_by_restore(running_alloc: str, blocked_eval: str) -> list[str]:
     """Returns the fields that change when new servers evaluate all jobs and wait for the snapshot's nodes."""
     return [rf"{running_alloc}.(ModifyIndex|AllocModifyIndex|ModifyTime|ClientStatus|ClientDescription)",
-            r"(jobs.\w+.JobSummary|job_\w+_summary).(ModifyIndex|Summary.\w+.(Running|Starting))",
+            r"(jobs.[\w-]+.JobSummary|job_\w+_summary).(ModifyIndex|Summary.\w+.(Running|Starting))",
             r"(node|nodes.[\w-]+).(ModifyIndex|Status|StatusUpdatedAt|Attributes.unique.drover.instance)",
             rf"{blocked_eval}.(ClassEligibility|FailedTGAllocs.*|Status|StatusDescription)"]
+
+
+def wait_lines(path: Path, lines: Sequence[str]) -> None:
+    """Waits until the file has exactly these lines, in any order."""
+    def matches() -> bool:
+        if sorted(found := path.read_text().splitlines()) != sorted(lines):
+            raise OSError(f"found {found}")  # wait_for retries these, and reports the last
+        return True
+    wait_for(f"{path} has {lines}", matches)
 
 
 class Cases(unittest.TestCase):
@@ -79,12 +89,19 @@ class Cases(unittest.TestCase):
     # Regular expressions over Difference.path:
     changed_by_servers: list[str]
     appended: list[str]
+    tmpfs_name = ""  # of the tmpfs on which the data was recorded, if any
 
     def setUp(self) -> None:
         require(os.geteuid() == 0, "needs root")
         os.mkdir(PLACE)
         self.addCleanup(shutil.rmtree, PLACE)
+        if self.tmpfs_name:
+            self.mount(PLACE, "-t", "tmpfs", self.tmpfs_name)
         self.index = self.release.load("index.json")
+
+    def mount(self, target: str | Path, *arguments: str) -> None:
+        subprocess.check_call(["mount", *arguments, target])
+        self.addCleanup(subprocess.check_call, ["umount", target])
 
     def agent(self, name: str) -> ReleasedAgent:
         raise NotImplementedError
@@ -161,15 +178,14 @@ class EnrolledCases(Cases):
         super().setUp()
         SERVER_PROGRAM.parent.chmod(0o755)
         SERVER_PROGRAM.touch()
-        subprocess.check_call(["mount", "--bind", DROVER, SERVER_PROGRAM])
-        self.addCleanup(subprocess.check_call, ["umount", SERVER_PROGRAM])
+        self.mount(SERVER_PROGRAM, "--bind", DROVER)
 
     def agent(self, name: str) -> ReleasedAgent:
         return ReleasedMachine(self.release, name)
 
-    def restore_into_new_cluster(self) -> tuple[TokenAgent, Any]:
-        """Returns the new server and its own machine record."""
-        cluster = self.enterContext(RecommendedCluster(servers=1, clients=0))
+    def restore_into_new_cluster(self, clients: int = 0) -> tuple[TokenAgent, Any]:
+        """Returns the new server and its own machine record. The clients of self.cluster have not joined yet."""
+        cluster = self.cluster = self.enterContext(RecommendedCluster(servers=1, clients=clients))
         server = cluster.prepare_restore()
         own, = server.get("/v1/cluster/machines")
         Path(server.dir, "passphrase").write_text(self.index["secrets"]["passphrase"])

@@ -6,7 +6,7 @@ from typing import Any
 
 import recorded_cluster
 from drover import wait_for
-from recorded_cluster import SERVERS
+from recorded_cluster import SERVERS, wait_lines
 from release import PLACE, Release
 from servers import agree
 
@@ -57,16 +57,12 @@ class ReleasedRuns(recorded_cluster.EnrolledCases):
             path.unlink()
         leader = agree([self.start(name) for name in SERVERS])
         client, removed = self.start("client"), self.start("removed")
-        leader.env["NOMAD_CACERT"] = f"{leader.data_dir}/tls/ca.pem"
         cli = leader.cli
 
-        def wait_lines(path: Path, lines: str) -> None:
-            wait_for(f"{path} has {lines!r}", lambda: sorted(path.read_text().split()) == sorted(lines.split()))
-
         for path, text in outputs.items():
-            wait_lines(path, text)
-        wait_lines(alloc_data("guest") / "starts", "start start")
-        wait_lines(VOLUME / "own", "ran ran")
+            wait_lines(path, text.splitlines())
+        wait_lines(alloc_data("guest") / "starts", ["start", "start"])
+        wait_lines(VOLUME / "own", ["ran", "ran"])
         wait_for("fragile's end", lambda: leader.get("/v1/run/fragile")["Status"] == "interrupted")
         self.assertEqual([one for one in RELEASE.compare("client_images", client.get("/v1/client/images"))
                           if not one.path.endswith(".LastUsed")], [])
@@ -78,7 +74,7 @@ class ReleasedRuns(recorded_cluster.EnrolledCases):
 
         (VOLUME / "go").touch()
         cli("job", "wait", "ring")
-        wait_lines(VOLUME / "sweep", "0 1 4")
+        wait_lines(VOLUME / "sweep", ["0", "1", "4"])
         self.assertFalse((VOLUME / "held").exists())
         for name in ("held", "sweep"):
             cli("job", "release", name)

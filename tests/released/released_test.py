@@ -3,6 +3,7 @@
 """Checks that every release's fixtures are intact and its commands still exist, and that the data directory and SDK
 plugins of the first release (commit b758592) still work."""
 import hashlib
+import json
 import os
 import re
 import shutil
@@ -125,6 +126,15 @@ class Interfaces(unittest.TestCase):
                 missing.append(command)
             missing += [f"{command} {flag}" for flag in flags - set(re.findall(r"(?<![\w-])-[A-Za-z][\w-]*", text))]
         self.assertEqual(missing, [])
+
+    def test_slurm_commands_keep_their_options(self) -> None:
+        recorded = [(command, options) for path in ROOT.glob("*/index.json")
+                    for command, options in json.loads(path.read_text()).get("slurm_options", {}).items()]
+        self.assertTrue(recorded)
+        for command, options in recorded:
+            text = subprocess.check_output([DROVER, "slurm", command, "--help"], text=True)
+            listed = re.findall(r"[\w-]+", " ".join(re.findall(r"(?m)^  -.*", text)))
+            self.assertEqual(set(options) - set(listed), set(), command)
 
     def test_a_plugin_written_against_the_sdk(self) -> None:
         folder = tempfile.mkdtemp(prefix="drover-released-sdk-")
