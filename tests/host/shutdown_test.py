@@ -22,6 +22,7 @@ Type=oneshot
 RemainAfterExit=yes
 ExecStart=/bin/sh -c 'until systemctl show -p ActiveState drover | grep -q =activ; do sleep 1; done; sleep 5'
 """
+IS_MOUNTED = "mountpoint -q /srv/volume"
 NO_RETRY = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
 
 
@@ -33,7 +34,9 @@ def script(name: str, text: str, **more: Any) -> Any:
 
 
 def until_signal(name: str, on_signal: str = ":", **more: Any) -> Any:
-    return script(name, f"trap '{on_signal}; say {name} stopped; exit 0' USR1 TERM\nsay {name} started\n"
+    """Returns a task that first waits for the mount: it declares no volume, so a boot can start it earlier."""
+    return script(name, f"until {IS_MOUNTED}; do sleep 0.2; done\n"
+                        f"trap '{on_signal}; say {name} stopped; exit 0' USR1 TERM\nsay {name} started\n"
                         "while :; do sleep 3600 & wait; done", **more)
 
 
@@ -61,6 +64,7 @@ class Shutdown(unittest.TestCase):
             machine.write("/etc/systemd/system/late.service", LATE_UNIT)
             machine.run(MOUNT)
             cluster = self.cluster = Cluster(machine)
+            machine.wait_until(IS_MOUNTED)  # the agent asks for the mount, but does not wait for it
             cluster.run_job(job("web", [
                 until_signal("main", "sleep 2", ShutdownDelay=10**9),
                 until_signal("proxy", Lifecycle={"Hook": "prestart", "Sidecar": True}),
