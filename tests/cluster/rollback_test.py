@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """rollback_test.py OLD_BINARY: follows docs/operating/upgrades.md on a `cluster init` cluster of the previous release,
 with containers, a bridge, a gang and a half-finished array. tests/long/releases.py starts this test."""
+import re
 import shutil
 import sys
 import unittest
@@ -10,8 +11,10 @@ from drover import job, process_start, task, wait_for
 from image_builder import busybox_image
 from machine_agent import MachineAgent
 from recommended_cluster import RecommendedCluster
-from require import BUILD
+from require import BUILD, SOURCE
 
+# The build's feature level, which a release may share with the previous one.
+NEW_LEVEL = int(re.findall(r"kFeatureLevel = (\d+)", Path(SOURCE, "lib/model/feature_level.h").read_text())[0])
 INDEXES = 8
 # Each start is recorded. An index ends once the test has created its gate.
 WORK = "echo $NOMAD_ALLOC_NAME >>{0}/starts; until [ -e {0}/$NOMAD_JOB_ID-$NOMAD_ALLOC_INDEX ]; do sleep 0.2; done"
@@ -77,7 +80,7 @@ class Rollback(unittest.TestCase):
 
     def wait_for_new_level(self) -> None:
         for server in self.cluster.servers:
-            wait_for("the level rises", lambda: levels(server)[0] == levels(server)[1] > self.level)
+            wait_for("the new level", lambda: levels(server) == (NEW_LEVEL, NEW_LEVEL))
 
     def assert_work_runs_once(self) -> None:
         sizes = {"array": INDEXES, "gang": 2}

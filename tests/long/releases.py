@@ -29,12 +29,12 @@ RELEASES = {
     "e55347d7": ["upgrade", "linearizable", "client"],
     "eb9e835e": ["upgrade_under_load", "linearizable", "client"],
     "1e678f71": ["rollback", "upgrade_under_load", "linearizable", "client"],
+    "e356be77": ["rollback", "upgrade_under_load", "linearizable", "client"],
 }
 
 
-def build(commit: str) -> Path:
-    """Builds the commit, resuming any interrupted build, and returns the path of its drover binary."""
-    announce(f"building {commit}")
+def configure(commit: str) -> Path:
+    """Unpacks the commit and configures its `dev` preset, unless that is done. Returns its source directory."""
     tree = CACHE / commit
     if not tree.exists():
         CACHE.mkdir(parents=True, exist_ok=True)
@@ -45,6 +45,13 @@ def build(commit: str) -> Path:
             Path(staging, commit).rename(tree)
     if not (tree / "build/dev/build.ninja").exists():
         run("cmake", "-S", tree, "--preset", "dev")
+    return tree
+
+
+def build(commit: str) -> Path:
+    """Builds the commit, resuming any interrupted build, and returns the path of its drover binary."""
+    announce(f"building {commit}")
+    tree = configure(commit)
     containers = ["drover-driver-oci"] if "rollback" in RELEASES[commit] else []
     run("cmake", "--build", tree / "build/dev", "--target", *TARGETS, *containers)
     return tree / "build/dev/bin/drover"
