@@ -69,5 +69,7 @@ drover_server_module(
     volume/csi_endpoint.cpp
     volume/csi_node_endpoint.cpp
     volume/csi_ownership.cpp
+    volume/csi_write_response.cpp
     volume/volume_endpoint.cpp
+    write_result.cpp
 )

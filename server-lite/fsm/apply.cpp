@@ -10,6 +10,7 @@
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/fsm/ledger.h"
 #include "server-lite/state/dependencies.h"
+#include "server-lite/state/request_limits.h"
 #include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 
@@ -266,7 +267,6 @@ std::string_view event_type(const cmd::Command& command) {
 
 // Of a write that came under an id, so that none is done twice: for as long as somebody may still repeat it.
 void remember(StateWriter& w, std::string request_id) {
-    constexpr size_t kRequestsMax = 1 << 16;
     constexpr int kForgottenAtOnce = 16;
     auto done = std::make_shared<cmd::DoneRequest>();
     done->set_index(w.index());

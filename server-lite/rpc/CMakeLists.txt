@@ -9,6 +9,7 @@ drover_server_module(
     open_connections.cpp
     ordered_list.cpp
     page.cpp
+    request_expiry.cpp
     rpc_router.cpp
     tcp_listener.cpp
     write_gate.cpp

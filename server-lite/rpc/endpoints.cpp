@@ -192,10 +192,10 @@ bool Endpoints::is_small(const Reader& reader, const cluster::QueryOptions& quer
                        [&](TableId table) { return rows(*state, table) <= kFewRows; });
 }
 
-std::unique_ptr<google::protobuf::Message> Endpoints::again(const google::protobuf::MethodDescriptor& method,
-                                                            const Message& request, uint64_t index) const {
+Result<std::unique_ptr<google::protobuf::Message>> Endpoints::again(
+    const google::protobuf::MethodDescriptor& method, const Message& request, uint64_t index) const {
     const auto writer = writers_.find(&method);
-    if (writer == writers_.end() || !writer->second.again) return nullptr;
+    if (writer == writers_.end() || !writer->second.again) return std::unique_ptr<Message>();
     return writer->second.again(request, *replica_.store.snapshot(), index);
 }
 

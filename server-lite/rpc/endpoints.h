@@ -40,7 +40,7 @@ template <class Fn, class Request, class Response>
 concept ActFn =
     std::is_invocable_v<Fn, std::shared_ptr<const Request>, std::function<void(Result<Response>)>>;
 template <class Fn, class Request, class Response>
-concept RetryFn = std::is_invocable_r_v<Response, Fn, const Request&, const State&, uint64_t>;
+concept RetryFn = std::is_invocable_r_v<Result<Response>, Fn, const Request&, const State&, uint64_t>;
 
 // Selects the thread on which a handler runs.
 enum class RunOn {
@@ -70,8 +70,8 @@ class Endpoints {
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel);
     // The answer to a write that the log entry of this index has done before; null: the method has none.
-    std::unique_ptr<Message> again(const google::protobuf::MethodDescriptor& method, const Message& request,
-                                   uint64_t index) const;
+    Result<std::unique_ptr<Message>> again(const google::protobuf::MethodDescriptor& method,
+                                           const Message& request, uint64_t index) const;
     std::vector<const google::protobuf::MethodDescriptor*> methods() const;
     void stop();  // what waits is answered with Cancelled, and what comes later too
 
@@ -129,7 +129,7 @@ class Endpoints {
     struct Writer {
         WorkPool* pool = nullptr;  // null: the caller's thread
         std::function<void(std::shared_ptr<const Message>, Done)> act;
-        std::function<std::unique_ptr<Message>(const Message&, const State&, uint64_t index)> again;
+        std::function<Result<std::unique_ptr<Message>>(const Message&, const State&, uint64_t index)> again;
         bool at_once = false;
     };
 
@@ -225,10 +225,12 @@ Endpoints::Writer& Endpoints::add_handler(RpcName rpc, ActFn<Request, Response> 
 template <class Request, class Response, RetryFn<Request, Response> Again>
 void Endpoints::write(RpcName rpc, ActFn<Request, Response> auto act, Again again) {
     add_handler<Request, Response>(rpc, std::move(act)).again =
-        [again = std::move(again)](const Message& request, const State& state, uint64_t index) {
-            return std::unique_ptr<Message>(
-                new Response(again(static_cast<const Request&>(request), state, index)));
-        };
+        [again = std::move(again)](const Message& request, const State& state,
+                                   uint64_t index) -> Result<std::unique_ptr<Message>> {
+        Result<Response> response = again(static_cast<const Request&>(request), state, index);
+        if (!response) return std::move(response).error();
+        return std::unique_ptr<Message>(new Response(std::move(*response)));
+    };
 }
 
 }  // namespace drover::server

@@ -12,6 +12,7 @@
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/hold.h"
 #include "server-lite/rpc/nomad_writes.h"
+#include "server-lite/rpc/request_expiry.h"
 #include "server-lite/state/log_identity.h"
 #include "server-lite/telemetry/server_metrics.h"
 
@@ -233,7 +234,7 @@ bool RpcRouter::replay_response(const CallPtr& rpc) {
     const auto index = replica_.store.snapshot()->done_at(rpc->request_id);
     if (!index) return false;
     auto response = endpoints_->again(rpc->method, *rpc->request, *index);
-    if (!response) return false;
+    if (response && !*response) return false;
     rpc->done(std::move(response));
     return true;
 }
@@ -268,6 +269,8 @@ void RpcRouter::serve(const CallPtr& rpc) {
     if (auto allowed = contain("authorization", admit); !allowed)
         return rpc->done(std::move(allowed).error());
     if (!has_turn || replay_response(rpc)) return;
+    if (auto fresh = check_request_expiry(replica_, *rpc->request); !fresh)
+        return rpc->done(std::move(fresh).error());
     if (auto allowed = check_hold(*replica_.store.snapshot(), rpc->method, *rpc->request); !allowed)
         return rpc->done(std::move(allowed).error());
     if (rpc->is_query) metrics_.add(ServerMetrics::Count::RpcQueries);

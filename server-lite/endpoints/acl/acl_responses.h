@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "proto/cluster/login.pb.h"
+#include "server-lite/endpoints/write_result.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
@@ -36,12 +37,16 @@ auto respond_with_row(std::string key) {
 
 // Responds to a retried write. Scans the table, because a generated ID is not in the request.
 template <class Response, class T>
-Response respond_to_retry(const google::protobuf::Message& /*request*/, const State& state, uint64_t index) {
+Result<Response> respond_to_retry(const google::protobuf::Message& /*request*/, const State& state,
+                                  uint64_t index) {
+    RowPtr<T> written;
+    state.of<T>().each([&](std::string_view, const RowPtr<T>& row) {
+        if (row->modify_index() == index) written = row;
+    });
+    if (!written) return superseded_error("ACL object", index);
     Response response;
     response.mutable_meta()->set_index(index);
-    state.of<T>().each([&](std::string_view, const RowPtr<T>& row) {
-        if (row->modify_index() == index) set_object(response, *row);
-    });
+    set_object(response, *written);
     return response;
 }
 

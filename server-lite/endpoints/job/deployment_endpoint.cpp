@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Operator actions on deployments: promote, pause, fail, unblock and set allocation health. The read methods
 // are in eval_endpoint.cpp.
+#include "model/job_compare.h"
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/write_result.h"
 #include "server-lite/leader/deployment_watcher.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/state/canaries.h"
@@ -137,14 +139,29 @@ void set_alloc_health(Replica& replica, const cluster::DeploymentAllocHealthRequ
     propose_update(replica, std::move(update), r.write().request_id(), std::move(done));
 }
 
+// Returns the stable version to which the log entry at `index` reverted the deployment's job, if it did.
+std::optional<uint64_t> reverted_version(const State& s, const model::Deployment& deployment,
+                                         uint64_t index) {
+    const auto reverted = job_version_at(s, deployment.namespace_(), deployment.job_id(), index);
+    if (!reverted || reverted->job_modify_index() != index) return std::nullopt;
+    for (const auto& older : s.job_versions(deployment.namespace_(), deployment.job_id()))
+        if (older->version() < reverted->version() && older->stable() &&
+            !model::spec_changed(*older, *reverted))
+            return older->version();
+    return std::nullopt;
+}
+
 // Rebuilds the response for a duplicate request that was applied at `index`.
 template <class Request>
 DeploymentUpdateResponse replayed_update(const Request& r, const State& s, uint64_t index) {
     DeploymentUpdateResponse response;
     response.mutable_meta()->set_index(index);
     response.set_deployment_modify_index(index);
-    if (const auto deployment = s.deployment(r.deployment_id()))
+    if (const auto deployment = s.deployment(r.deployment_id())) {
         response.set_eval_id(eval_created_at(index, s, deployment->namespace_(), deployment->job_id()));
+        if (const auto version = reverted_version(s, *deployment, index))
+            response.set_reverted_job_version(*version);
+    }
     if (!response.eval_id().empty()) response.set_eval_create_index(index);
     return response;
 }

@@ -10,6 +10,7 @@
 #include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/write_result.h"
 #include "server-lite/leader/periodic_dispatcher.h"
 
 namespace drover::server {
@@ -44,8 +45,11 @@ JobDispatchResponse dispatched(const JobPtr& child, const State& state, uint64_t
     return response;
 }
 
-JobDispatchResponse dispatched_at(const JobDispatchRequest& request, const State& state, uint64_t index) {
-    return dispatched(child_created_at(request, state, index), state, index);
+Result<JobDispatchResponse> dispatched_at(const JobDispatchRequest& request, const State& state,
+                                          uint64_t index) {
+    const auto child = child_created_at(request, state, index);
+    if (!child) return superseded_error("dispatched job", index);
+    return dispatched(child, state, index);
 }
 
 PeriodicForceResponse forced_at(const PeriodicForceRequest& request, const State& state, uint64_t index) {

@@ -19,6 +19,7 @@
 #include "server-lite/endpoints/job/limit_raise_check.h"
 #include "server-lite/endpoints/job/run_environment.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
+#include "server-lite/endpoints/write_result.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
@@ -63,8 +64,7 @@ Response changed_at(uint64_t index, const State& state, const std::string& ns, c
     response.mutable_meta()->set_index(index);
     response.set_eval_id(eval_id);
     if (!eval_id.empty()) response.set_eval_create_index(index);
-    const auto job = state.job(ns, id);  // unless it was purged
-    response.set_job_modify_index(job ? job->job_modify_index() : index);
+    response.set_job_modify_index(job_modify_index_at(state, ns, id, index));
     return response;
 }
 template <class Response, class Request>

@@ -2,6 +2,7 @@
 // The JobVersions service: tags job versions and marks them as stable or unstable.
 #include "proto/cluster/job_versions.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/write_result.h"
 
 namespace drover::server {
 namespace {
@@ -19,9 +20,7 @@ cluster::JobTagResponse tagged_at(const cluster::JobTagRequest& request, const S
     response.mutable_meta()->set_index(index);
     response.set_name(request.name());
     response.set_description(request.description());
-    for (const auto& job : state.job_versions(namespace_of(request.write()), request.job_id()))
-        if (job->version_tag().name() == request.name())
-            response.set_tagged_time(job->version_tag().tagged_time());
+    if (!request.unset()) response.set_tagged_time(write_time(state, index));
     return response;
 }
 

@@ -9,6 +9,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
+#include "server-lite/endpoints/write_result.h"
 #include "server-lite/scheduler/fallback.h"
 
 namespace drover::server {
@@ -23,8 +24,7 @@ JobRegisterResponse scaled_at(const JobScaleRequest& request, const State& state
     response.mutable_meta()->set_index(index);
     response.set_eval_id(eval_created_at(index, state, ns, request.job_id()));
     if (!response.eval_id().empty()) response.set_eval_create_index(index);
-    if (const auto job = state.job(ns, request.job_id()))
-        response.set_job_modify_index(job->job_modify_index());
+    response.set_job_modify_index(job_modify_index_at(state, ns, request.job_id(), index));
     return response;
 }
 

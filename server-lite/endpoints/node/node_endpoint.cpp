@@ -14,6 +14,7 @@
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/endpoints/node/node_admission.h"
 #include "server-lite/endpoints/node/node_claim.h"
+#include "server-lite/endpoints/write_result.h"
 #include "server-lite/leader/heartbeats.h"
 #include "server-lite/leader/restore_watcher.h"
 #include "server-lite/scheduler/disconnect.h"
@@ -212,7 +213,7 @@ void answer_update(Replica& replica, cmd::Command command, const std::string& no
         response.mutable_meta()->set_index(*index);
         if (response.eval_ids_size() > 0) response.set_eval_create_index(*index);
         if (auto node = replica.store.snapshot()->node(node_id))
-            response.set_node_modify_index(node->modify_index());
+            response.set_node_modify_index(std::min(node->modify_index(), *index));
         done(std::move(response));
     });
 }
@@ -418,12 +419,16 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
         "Node.UpdateAllocs", [&replica, &client_updates](auto r, auto done) {
             node_update_allocs(replica, client_updates, r, done);
         });
+    const auto updated = [](const auto& r, const State& s, uint64_t index) {
+        return node_updated_at(s, r.node_id(), index);
+    };
     e.write<NodeUpdateDrainRequest, NodeUpdateResponse>("Node.UpdateDrain",
-                                                        bind_handler(node_update_drain, replica));
-    e.write<NodeUpdateEligibilityRequest, NodeUpdateResponse>("Node.UpdateEligibility",
-                                                              bind_handler(node_update_eligibility, replica));
-    e.write<NodeDeregisterRequest, NodeUpdateResponse>("Node.Deregister",
-                                                       bind_handler(node_deregister, replica));
+                                                        bind_handler(node_update_drain, replica), updated);
+    e.write<NodeUpdateEligibilityRequest, NodeUpdateResponse>(
+        "Node.UpdateEligibility", bind_handler(node_update_eligibility, replica), updated);
+    e.write<NodeDeregisterRequest, NodeUpdateResponse>(
+        "Node.Deregister", bind_handler(node_deregister, replica),
+        [](const auto&, const State& s, uint64_t index) { return node_updated_at(s, "", index); });
 
     e.read<NodeClientAllocsRequest, NodeClientAllocsResponse>(
         {"Node.GetClientAllocs", RunOn::WritePool},

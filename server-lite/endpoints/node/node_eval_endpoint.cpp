@@ -3,7 +3,7 @@
 #include "model/status.h"
 #include "proto/cluster/node_evals.pb.h"
 #include "server-lite/endpoints/common.h"
-#include "server-lite/rpc/ordered_list.h"
+#include "server-lite/endpoints/write_result.h"
 
 namespace drover::server {
 namespace {
@@ -33,16 +33,7 @@ void evaluate_node(Replica& replica, const NodeEvaluateRequest& r, Reply<cluster
 
 cluster::NodeUpdateResponse node_was_evaluated(const NodeEvaluateRequest& r, const State& state,
                                                uint64_t index) {
-    cluster::NodeUpdateResponse response;
-    response.mutable_meta()->set_index(index);
-    response.set_eval_create_index(index);
-    if (const auto node = state.node(r.id())) response.set_node_modify_index(node->modify_index());
-    const auto& by_creation = state.evals.index(Evals::ByCreation);
-    each_in_order(by_creation, partitions_of(by_creation), {index, {}}, false, [&](const ListPosition& at) {
-        if (at.index == index) response.add_eval_ids(std::string(at.key));
-        return at.index == index;
-    });
-    return response;
+    return node_updated_at(state, r.id(), index);
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/variable/variable_admission.h"
+#include "server-lite/endpoints/write_result.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/leader/key_rotator.h"
 #include "server-lite/leader/variable_locks.h"
@@ -82,7 +83,8 @@ class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
         if (!keys || !locks) return done_(no_leader_error());
         if (request_.action() == VariableWriteRequest::RENEW) {
             if (!locks->renew(key_, variable.lock().id())) return respond_conflict();
-            return done_(written(found(), deps_.replica.store.snapshot()->index));
+            const auto state = deps_.replica.store.snapshot();
+            return done_(written(state->variables.get(key_), state->index));
         }
         const bool makes = request_.action() == VariableWriteRequest::LOCK && !found();
         if (variable.items().empty() && !makes) return propose("");
@@ -171,21 +173,35 @@ class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
         VariableWriteResponse response;
         response.mutable_meta()->set_index(index);
         if (request_.action() == VariableWriteRequest::DELETE) return response;
+        const auto& requested = request_.variable();
+        const bool is_current = stored && stored->meta().modify_index() <= index;
         auto& variable = *response.mutable_variable();
-        if (stored) variable = without_items(stored->meta());
-        variable.set_namespace_(request_.variable().namespace_());
-        variable.set_path(request_.variable().path());
-        if (request_.action() != VariableWriteRequest::RENEW) variable.set_modify_index(index);
+        variable = is_current ? without_items(stored->meta()) : superseded(stored, index);
         variable.clear_lock();
         if (request_.action() == VariableWriteRequest::UNLOCK) return response;
-        if (!request_.variable().lock().id().empty()) {
-            if (stored && stored->meta().has_lock()) *variable.mutable_lock() = stored->meta().lock();
-            variable.mutable_lock()->set_id(request_.variable().lock().id());
+        if (const auto& id = requested.lock().id(); !id.empty()) {
+            *variable.mutable_lock() =
+                stored && stored->lock_id() == id ? stored->meta().lock() : requested.lock();
+            variable.mutable_lock()->set_id(id);
         }
-        *variable.mutable_items() = request_.variable().items();
-        if (request_.action() == VariableWriteRequest::LOCK && variable.items().empty() && stored)
+        *variable.mutable_items() = requested.items();
+        if (request_.action() == VariableWriteRequest::LOCK && variable.items().empty() && is_current)
             *variable.mutable_items() = visible_part(*stored).items();
         return response;
+    }
+
+    // Returns the metadata that the write at `index` left, as far as it is known after a later change.
+    model::Variable superseded(const RowPtr<Variables>& stored, uint64_t index) const {
+        model::Variable variable;
+        variable.set_namespace_(request_.variable().namespace_());
+        variable.set_path(request_.variable().path());
+        variable.set_modify_index(index);
+        variable.set_modify_time(write_time(*deps_.replica.store.snapshot(), index));
+        if (stored && stored->meta().create_index() <= index) {
+            variable.set_create_index(stored->meta().create_index());
+            variable.set_create_time(stored->meta().create_time());
+        }
+        return variable;
     }
 
     void respond_conflict() {

@@ -7,6 +7,7 @@
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/volume/csi_ownership.h"
+#include "server-lite/endpoints/volume/csi_write_response.h"
 #include "server-lite/leader/csi_calls.h"
 #include "server-lite/state/csi_plugins.h"
 
@@ -46,16 +47,6 @@ void set_capacity_range(const CSIVolume& volume, csi::CapacityRange& range) {
 }
 
 // ---- create and register
-
-CSIVolumeWriteResponse csi_volume_written(const CSIVolumeWriteRequest& r, const State& state,
-                                          uint64_t index) {
-    CSIVolumeWriteResponse response;
-    response.mutable_meta()->set_index(index);
-    for (const auto& requested : r.volumes())
-        if (const auto volume = state.csi_volumes.get(pair_key(namespace_of(r.write()), requested.id())))
-            *response.add_volumes() = redacted_csi_volume(*volume);
-    return response;
-}
 
 // A create or register request in progress. Each step starts the next when the plugin responds.
 class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
@@ -479,7 +470,7 @@ void register_csi_controller_endpoints(Endpoints& e, const DutyRef<CsiCalls>& cu
             [&deps, creates](auto r, auto done) {
                 std::make_shared<CsiVolumeWrite>(deps, r, done)->start(creates);
             },
-            csi_volume_written);
+            csi_write_retried);
     // Adapts a handler that either returns an error or calls `done` later.
     const auto adapt = [&](auto handler) {
         return [&deps, handler](auto r, auto done) {

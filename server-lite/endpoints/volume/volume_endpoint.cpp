@@ -8,6 +8,7 @@
 #include "proto/cluster/volumes.pb.h"
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/write_result.h"
 #include "server-lite/scheduler/feasible.h"
 
 namespace drover::server {
@@ -115,15 +116,19 @@ Result<HostVolume> admit_volume(Replica& replica, const cluster::VolumeWriteRequ
     return volume;
 }
 
-VolumeWriteResponse volume_written(const cluster::VolumeWriteRequest& request, const State& state,
-                                   uint64_t index) {
-    VolumeWriteResponse response;
-    response.mutable_meta()->set_index(index);
+// Returns the current state of the volume, which its node changes in response to the write.
+Result<VolumeWriteResponse> volume_written(const cluster::VolumeWriteRequest& request, const State& state,
+                                           uint64_t index) {
+    const auto& requested = request.volume();
     for (const auto& volume :
-         state.volumes.in(Volumes::ByName, pair_key(namespace_of(request.write()), request.volume().name())))
-        if (volume->create_index() == index || volume->id() == request.volume().id())
-            *response.mutable_volume() = *volume;
-    return response;
+         state.volumes.in(Volumes::ByName, pair_key(namespace_of(request.write()), requested.name()))) {
+        if (volume->create_index() != index && volume->id() != requested.id()) continue;
+        VolumeWriteResponse response;
+        response.mutable_meta()->set_index(index);
+        *response.mutable_volume() = *volume;
+        return response;
+    }
+    return superseded_error("volume", index);
 }
 
 void add_volume_write(Endpoints& e, std::string_view name, bool registers) {
