@@ -5,10 +5,16 @@ drover_room(NAME api_client ROOM api PCH FULL DEPS base model ports http LIBS dr
   SRCS
     client/client.cpp
     client/exec_call.cpp
+    client/failover.cpp
     client/request_failure.cpp
+    client/request_kind.cpp
+    client/server_pool.cpp
+    client/server_selector.cpp
+    client/silence_watchdog.cpp
+    client/transport.cpp
     exec/exec_frames.cpp
 )
-drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client LIBS drover_beast ZLIB::ZLIB
+drover_room(NAME api PCH FULL DEPS base crypto model ports jobspec http SUBS api_client LIBS drover_beast ZLIB::ZLIB
   SRCS
     audit/sink.cpp
     audit/trail.cpp
@@ -63,6 +69,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     server/rate_limiter.cpp
     server/request.cpp
     server/request_body.cpp
+    server/request_id.cpp
     server/router.cpp
     server/rpc_route.cpp
     server/session.cpp
@@ -73,6 +80,11 @@ drover_test(NAME api_exec PCH FULL DEPS api http_testing
   SRCS
     exec/exec_frames_test.cpp
     exec/exec_socket_test.cpp
+)
+drover_test(NAME api_failover PCH FULL DEPS api http_testing
+  SRCS
+    client/failover_test.cpp
+    server/request_id_test.cpp
 )
 drover_test(NAME api_router PCH FULL SRCS server/router_test.cpp DEPS api)
 drover_test(NAME api_http_server PCH FULL DEPS api http_testing

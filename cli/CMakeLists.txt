@@ -18,6 +18,7 @@ drover_room(NAME cli PCH FULL
     alloc/alloc_verbs.cpp
     alloc/frames.cpp
     alloc/gang_commands.cpp
+    alloc/resumable_stream.cpp
     cluster/enrollment_commands.cpp
     framework/browser.cpp
     framework/command.cpp
@@ -137,6 +138,7 @@ drover_room(NAME cli_setup ROOM cli PCH FULL
     cluster/setup_machine.cpp
     cluster/setup_remote.cpp
     cluster/setup_service.cpp
+    framework/known_servers.cpp
     framework/profile.cpp
     plugin/plugin_install.cpp
     plugin/plugin_source.cpp
@@ -246,6 +248,12 @@ if(TARGET drover_agent AND TARGET drover_server-lite)
 endif()
 
 drover_test(NAME cli_exec_terminal PCH FULL SRCS framework/exec_terminal_test.cpp testing/main.cpp DEPS cli)
+drover_test(NAME cli_failover PCH FULL DEPS cli http_testing
+  SRCS
+    alloc/resumable_stream_test.cpp
+    framework/profile_test.cpp
+    testing/main.cpp
+)
 drover_test(NAME cli_flags PCH FULL SRCS flags_test.cpp testing/main.cpp DEPS cli)
 drover_test(NAME cli_status PCH FULL SRCS framework/error_text_test.cpp framework/node_lookup_test.cpp job/follow_test.cpp
   status_test.cpp testing/main.cpp DEPS cli api)

@@ -2,11 +2,12 @@
 #include "api/client/client.h"
 
 #include <array>
+#include <mutex>
 
+#include "api/client/failover.h"
 #include "api/client/request_failure.h"
 #include "base/clock.h"
 #include "base/strings.h"
-#include "http/client.h"
 #include "http/connection.h"
 #include "model/feature_level.h"
 #include "model/json/json.h"
@@ -20,12 +21,7 @@ std::string env_or(const char* name, const char* other) {
     return std::string(trim(value ? value : ""));  // a value from a Windows file ends in a carriage return
 }
 
-struct Address {
-    std::string base;  // what a target is put behind
-    std::string unix_path;
-};
-
-Result<Address> parse_address(const std::string& text) {
+Status check_address(const std::string& text) {
     auto invalid = [&](std::string_view why) {
         return make_error(Code::InvalidArgument, "invalid address '{}': {}", text, why);
     };
@@ -36,21 +32,14 @@ Result<Address> parse_address(const std::string& text) {
     }
     if (starts_with(text, "unix://")) {
         if (text.size() == std::string_view("unix://").size()) return invalid("expected a socket path");
-        return Address{"http://127.0.0.1", text.substr(7)};
+        return {};
     }
     DROVER_TRY(const http::Url url, http::parse_url(text));
     if (!url.user_info.empty())
         return make_error(Code::InvalidArgument,
                           "invalid address '{}': put the user name and password in NOMAD_HTTP_AUTH instead",
                           url.text());
-    return Address{url.origin(), ""};
-}
-
-// "PUT" -> "Put", as Go's net/url names a method in its errors.
-std::string go_method(std::string_view method) {
-    auto text = to_lower(method);
-    if (!text.empty()) text[0] = static_cast<char>(text[0] - 'a' + 'A');
-    return text;
+    return {};
 }
 
 }  // namespace
@@ -91,68 +80,40 @@ std::string encode_query(const QueryParams& query) {
 }
 
 struct Client::State {
-    State(ClientOptions given, Address where)
-        : options(std::move(given)),
-          address(std::move(where)),
-          client({.unix_socket = address.unix_path,
-                  .tls = options.tls,
-                  .proxy = options.proxy,
-                  .connect_ns = options.connect_timeout_ms * kMillisecond}) {}
+    State(ClientOptions given, std::string first_address)
+        : options(std::move(given)), transport(options), first(std::move(first_address)), last_used(first) {}
+
+    std::string available_server() const;
+    void set_last_used(const std::string& address) {
+        const std::lock_guard lock(mutex);
+        last_used = address;
+    }
 
     const ClientOptions options;
-    const Address address;
-    const http::Client client;
-
-    http::Request make(const RawRequest& request) const;
-    Result<HttpReply> exchange(const RawRequest& request,
-                               const std::function<bool(const HttpReply&)>& on_head,
-                               const std::function<bool(std::string_view)>& on_data) const;
+    const AgentTransport transport;
+    const std::string first;
+    std::mutex mutex;
+    std::string last_used;
 };
 
-http::Request Client::State::make(const RawRequest& request) const {
-    auto headers = request.headers;
-    if (!options.token.empty()) headers.try_emplace("x-nomad-token", options.token);
-    if (!options.http_auth.empty())
-        headers.try_emplace("authorization", "Basic " + base64_encode(options.http_auth));
-    return {.method = request.method,
-            .url = fmt::format("{}{}{}", address.base, starts_with(request.target, "/") ? "" : "/",
-                               request.target),
-            .headers = {headers.begin(), headers.end()},
-            .body = request.body,
-            .body_path = request.body_path};
-}
-
-Result<HttpReply> Client::State::exchange(const RawRequest& request,
-                                          const std::function<bool(const HttpReply&)>& on_head,
-                                          const std::function<bool(std::string_view)>& on_data) const {
-    auto patience = [this] { return mono_now() + options.read_timeout_ms * kMillisecond; };
-    DROVER_TRY(const auto answer, client.begin(make(request), patience()));
-    HttpReply reply;
-    reply.status = answer->status();
-    for (const auto& [name, value] : answer->headers()) reply.headers[to_lower(name)] = value;
-    const bool streaming = on_head && on_head(reply);
-    for (;;) {
-        DROVER_TRY(const std::string piece, answer->read(patience()));
-        // The agent's own errors are plain text, and only its 404 can be empty.
-        if (piece.empty() && reply.status >= 400 && reply.status != 404 &&
-            (reply.body.empty() || reply.body.starts_with('<')))
-            if (const auto proxy = answer->with_body("").proxy; !proxy.empty())
-                reply.body =
-                    fmt::format("from the proxy {}; to bypass it, add the agent's host to no_proxy", proxy);
-        if (piece.empty() || (streaming && !on_data(piece))) return reply;
-        if (streaming) continue;
-        if (reply.body.size() + piece.size() > options.body_bytes_max)
-            return make_error(Code::ResourceExhausted, "the response has more than {} bytes",
-                              options.body_bytes_max);
-        reply.body += piece;
-    }
+std::string Client::State::available_server() const {
+    if (!options.servers) return first;
+    ServerSelector selector(transport, *options.servers);
+    const auto server = selector.next(kSecond, http::kForever);
+    return server ? server->origin : selector.last_resort(first);
 }
 
 Result<Client> Client::create(ClientOptions options) {
     if (options.address.empty()) options.address = "http://127.0.0.1:4646";
-    DROVER_TRY(Address address, parse_address(options.address));
+    if (is_address_list(options.address)) {
+        DROVER_TRY(const auto origins, parse_address_list(options.address));
+        if (!options.servers) options.servers = std::make_shared<ServerPool>(ServerPool::Options{origins});
+        return Client(std::make_unique<State>(std::move(options), origins.front()));
+    }
+    DROVER_CHECK(check_address(options.address));
     while (options.address.size() > 1 && options.address.back() == '/') options.address.pop_back();
-    return Client(std::make_unique<State>(std::move(options), std::move(address)));
+    auto first = options.address;
+    return Client(std::make_unique<State>(std::move(options), std::move(first)));
 }
 
 Client::Client(std::unique_ptr<State> state) : state_(std::move(state)) {}
@@ -163,16 +124,25 @@ Client::~Client() = default;
 const ClientOptions& Client::options() const {
     return state_->options;
 }
-const std::string& Client::address() const {
-    return state_->options.address;
+std::string Client::address() const {
+    const std::lock_guard lock(state_->mutex);
+    return state_->last_used;
+}
+
+Client Client::at_available_server() const {
+    auto single = options();
+    const auto address = single.address = state_->available_server();
+    single.servers = nullptr;
+    return Client(std::make_unique<State>(std::move(single), address));
 }
 
 Result<HttpReply> Client::raw(const RawRequest& request, const std::function<bool(const HttpReply&)>& on_head,
                               const std::function<bool(std::string_view)>& on_data) {
-    auto reply = state_->exchange(request, on_head, on_data);
-    if (reply) return reply;
-    const auto what = fmt::format("{} \"{}{}\"", go_method(request.method), address(), request.target);
-    return no_response_error(std::move(reply.error()).context(what), address());
+    FailoverRequest failover(state_->transport, state_->first, request,
+                             {.on_head = on_head, .on_data = on_data});
+    auto reply = failover.run();
+    state_->set_last_used(failover.address());
+    return reply;
 }
 
 namespace {
@@ -191,15 +161,17 @@ std::string target_of(std::string_view path, QueryParams query, const ClientOpti
 
 Result<HttpReply> expect_success(Result<HttpReply> reply) {
     if (!reply || (reply->status >= 200 && reply->status < 300)) return reply;
-    return response_error(reply->status, reply->body);
+    auto error = response_error(reply->status, reply->body);
+    return reply->outcome_unknown ? with_unknown_outcome(std::move(error)) : error;
 }
 
 }  // namespace
 
-Result<http::Connection> Client::dial() {
-    auto connection = state_->client.dial(state_->address.base);
-    if (connection) return connection;
-    return no_response_error(std::move(connection).error(), address());
+Result<http::Connection> Client::dial(std::string_view target) {
+    const bool is_for_first = target.empty() || is_agent_request(target);
+    const auto server = is_for_first ? state_->first : state_->available_server();
+    state_->set_last_used(server);
+    return state_->transport.dial(server);
 }
 
 std::string Client::target(std::string_view path, const QueryParams& query) const {

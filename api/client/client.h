@@ -26,11 +26,15 @@ class Message;
 
 namespace drover::api {
 
+class ServerPool;
+
 using drover::http::escape_segment;
 using QueryParams = std::vector<std::pair<std::string, std::string>>;
 
 struct ClientOptions {
-    std::string address;  // http://host:port, https://host:port or unix:///path; empty: http://127.0.0.1:4646
+    // http://host:port, https://host:port, a comma-separated list of either, or unix:///path; empty:
+    // http://127.0.0.1:4646. Requests about the agent itself go only to the first address.
+    std::string address;
     std::string region;
     std::string namespace_name;  // empty: the server's default
     std::string token;
@@ -40,6 +44,8 @@ struct ClientOptions {
     int64_t connect_timeout_ms = 10'000;
     int64_t read_timeout_ms = 360'000;  // between two pieces of an answer; longer than any blocking query
     uint64_t body_bytes_max = 256u << 20;
+    // Where all other requests go; see failover.h. If it is null and `address` is a list, create() sets it.
+    std::shared_ptr<ServerPool> servers = {};
 
     // DROVER_ADDR before NOMAD_ADDR, and so on for REGION, NAMESPACE, TOKEN, HTTP_AUTH, CACERT, CAPATH,
     // CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME and SKIP_VERIFY; and the proxies that every program reads.
@@ -50,6 +56,7 @@ struct HttpReply {
     int status = 0;
     std::map<std::string, std::string> headers;  // names in lower case
     std::string body;
+    bool outcome_unknown = false;  // the write may have been applied, although the status is an error
 
     uint64_t index() const;  // X-Nomad-Index; 0 when absent
     std::string next_token() const;
@@ -64,7 +71,10 @@ class Client {
     ~Client();
 
     const ClientOptions& options() const;
-    const std::string& address() const;  // as given, without a trailing slash
+    // Returns the address of the last request, or else the first one given, without a trailing slash.
+    std::string address() const;
+    // Returns a client that uses only one server, which responds if any does.
+    Client at_available_server() const;
 
     // `path` starts with /v1 and is already escaped (escape_segment). Any status but 2xx is an Error whose
     // code says which (404 NotFound, 403 PermissionDenied, 400 InvalidArgument, ...) and whose text is
@@ -90,8 +100,9 @@ class Client {
                   std::map<std::string, std::string> headers = {});
 
     // For what is no exchange of request and answer: a connection to the address, and the target of a request
-    // there with region and namespace in it.
-    Result<drover::http::Connection> dial();
+    // there with region and namespace in it. With a `target`, the connection is to any server that can serve
+    // it.
+    Result<drover::http::Connection> dial(std::string_view target = "");
     // Fails if the agent is too old to know a field of `request`, which it would drop. put_message() calls
     // this.
     Status check_agent_knows(const google::protobuf::Message& request);

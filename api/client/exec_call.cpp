@@ -65,7 +65,8 @@ Result<void> ExecCall::State::handshake(Client& client, const std::string& targe
         if (!options.http_auth.empty())
             request.set("authorization", "Basic " + base64_encode(options.http_auth));
     }));
-    auto host = options.address.substr(options.address.find("://") + 3);
+    const auto address = client.address();
+    auto host = address.substr(address.find("://") + 3);
     websocket::response_type response;
     std::optional<error_code> done;
     ws.async_handshake(response, starts_with(options.address, "unix") ? "localhost" : host, target,
@@ -102,7 +103,7 @@ Result<std::unique_ptr<ExecCall>> ExecCall::open(Client& client, const std::stri
 Result<std::unique_ptr<ExecCall>> ExecCall::open(Client& client, std::string_view path,
                                                  const QueryParams& query, asio::io_context& io) {
     const auto target = client.target(path, query);
-    DROVER_TRY(auto connection, client.dial());
+    DROVER_TRY(auto connection, client.dial(target));
     auto state = std::make_shared<State>(io, std::move(connection));
     DROVER_CHECK(state->handshake(client, target, io));
     return std::unique_ptr<ExecCall>(new ExecCall(std::move(state)));

@@ -49,4 +49,9 @@ Error no_response_error(Error error, const std::string& address) {
     return std::move(error).with_detail(std::move(detail));
 }
 
+Error with_unknown_outcome(Error error) {
+    auto text = fmt::format("{}\n{}", error.message(), kUnknownOutcome);
+    return std::move(error).with_message(std::move(text));
+}
+
 }  // namespace drover::api

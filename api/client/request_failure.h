@@ -30,4 +30,9 @@ Error response_error(Code code, int status, std::string_view body);
 // Marks an error of the HTTP client as a failure to reach the agent at `address`.
 Error no_response_error(Error error, const std::string& address);
 
+inline constexpr std::string_view kUnknownOutcome =
+    "It is not known whether the change was applied. Check that before you try again.";
+// Adds that text to the error of a write.
+Error with_unknown_outcome(Error error);
+
 }  // namespace drover::api

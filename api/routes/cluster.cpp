@@ -3,6 +3,7 @@
 // and the keys by which others check what it has signed.
 #include "api/server/context.h"
 #include "api/server/router.h"
+#include "base/clock.h"
 #include "base/strings.h"
 #include "proto/cluster/identities.pb.h"
 #include "proto/cluster/queue.pb.h"
@@ -36,6 +37,27 @@ void peers(const ExchangePtr& exchange) {
     ask<cluster::PeersResponse>(
         exchange, "Cluster.Peers", about_region(exchange),
         [](const ExchangePtr& on, auto& response) { on->reply_json(json_list(response.addresses())); });
+}
+
+// Includes failed servers, which may return before the caller asks again.
+void server_urls(const ExchangePtr& exchange) {
+    ask<model::ServerMembers>(
+        exchange, "Cluster.Members", about_region(exchange), [](const ExchangePtr& on, auto& response) {
+            std::vector<std::string> alive, failed;
+            for (const auto& member : response.members()) {
+                const auto tag = [&](const char* name) {
+                    const auto found = member.tags().find(name);
+                    return found == member.tags().end() ? "" : found->second;
+                };
+                const bool is_listed = member.status() != "left" && !tag("http_addr").empty() &&
+                                       tag("region") == response.server_region();
+                if (is_listed)
+                    (member.status() == "alive" ? alive : failed)
+                        .push_back((tag("http_tls").empty() ? "http://" : "https://") + tag("http_addr"));
+            }
+            alive.insert(alive.end(), failed.begin(), failed.end());
+            on->reply_json(fmt::format(R"({{"Servers":{},"Time":{}}})", json_list(alive), unix_now()));
+        });
 }
 
 void regions(const ExchangePtr& exchange) {
@@ -198,6 +220,7 @@ void paid_by_nomad(const ExchangePtr& exchange) {
 constexpr Route kClusterRoutes[] = {
     {"GET", "/v1/status/leader", leader},
     {"GET", "/v1/status/peers", peers},
+    {"GET", "/v1/status/servers", server_urls},
     {"GET", "/v1/regions", regions},
     {"PUT", "/v1/system/gc", collect_garbage},
     {"PUT", "/v1/system/reconcile/summaries", reconcile_summaries, "management"},

@@ -194,7 +194,8 @@ void register_job(const ExchangePtr& exchange) {
     if (!read_job(exchange, request)) return;
     if (!request.job().multiregion().regions().empty())
         return register_everywhere(exchange, std::move(request));
-    request.mutable_write()->set_request_id(new_uuid());  // else the whole job is copied to give it one
+    if (request.write().request_id().empty())
+        request.mutable_write()->set_request_id(new_uuid());  // else the whole job is copied to give it one
     ask<JobRegisterResponse>(exchange, "Job.Register", std::move(request), answer_json, fail_job_write);
 }
 

@@ -24,6 +24,9 @@ class RegionFanout : public std::enable_shared_from_this<RegionFanout<Response, 
         if (at == regions_.size()) return answer_json(exchange_, response_);
         auto request = request_;
         request.mutable_write()->set_region(regions_[at]);
+        // The first region has accepted the request's age. A later refusal would leave the change half
+        // applied.
+        if (at > 0) request.mutable_write()->clear_request_time();
         if constexpr (requires { request.enforce_index(); })
             // Check the job's modify index only in the first region, because each region has its own indexes.
             if (at > 0) request.clear_enforce_index();

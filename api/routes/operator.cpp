@@ -155,6 +155,7 @@ void submit_snapshot(const ExchangePtr& exchange, const char* method) {
         request.set_force(force);
         read_write(exchange, *request.mutable_write());
         request.mutable_write()->set_request_id(new_uuid());  // shared by all attempts, for deduplication
+        request.mutable_write()->clear_request_time();        // it belongs to the caller's ID
         Result<Outcome> done = Error(Code::Unavailable, "");
         for (int i = 0; i < kUploadTries; ++i) {
             request.set_id(new_uuid());

@@ -8,6 +8,7 @@
 #include "api/server/failures.h"
 #include "api/server/limits.h"
 #include "api/server/page_token.h"
+#include "api/server/request_id.h"
 #include "base/clock.h"
 #include "base/strings.h"
 
@@ -86,6 +87,7 @@ void read_write(const ExchangePtr& exchange, cluster::WriteOptions& write) {
     if (auto ns = exchange->request.param_or("namespace", ""); !ns.empty())
         write.set_namespace_(std::move(ns));
     write.set_auth_token(token_of(exchange->request));
+    read_request_id(exchange->request, write);
     note_nomad_client(exchange->request, write);
 }
 

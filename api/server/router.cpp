@@ -7,6 +7,7 @@
 #include "api/server/failures.h"
 #include "api/server/host_check.h"
 #include "api/server/limits.h"
+#include "api/server/request_id.h"
 #include "api/server/services.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -232,6 +233,8 @@ void answer(const ExchangePtr& exchange) {
     const bool reads = is_read(request, match);
     if (!reads && !request.same_origin())
         return exchange->fail(403, "request origin not allowed by this server");
+    if (const auto valid = check_request_id(request); !valid)
+        return exchange->fail(400, valid.error().message());
     exchange->args = std::move(match.args);
     exchange->any_origin = starts_with(match.route->pattern, "/v1/client/");
     exchange->right = match.route->right;

@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "cli/alloc/alloc_pick.h"
 #include "cli/alloc/frames.h"
+#include "cli/alloc/resumable_stream.h"
 #include "cli/framework/job_or_id.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
@@ -105,22 +106,14 @@ Status show_stream(Invocation& in, api::Client& client, const std::string& path,
     if (wish.lines > 0) {
         DROVER_TRY(wish.offset, span_of_lines(client, path, query, wish.lines));
     }
-    query.emplace_back("origin", wish.origin);
-    query.emplace_back("offset", std::to_string(wish.offset));
     query.emplace_back("follow", follow ? "true" : "false");
     LastLines last(in.io, wish.lines, wish.offset, follow);
     if (wish.lines <= 0) last.release();
-    FrameReader reader([&](const model::StreamFrame& frame) {
-        if (!frame.file_event().empty()) {
-            in.io.warn_line(
-                fmt::format("drover: FileEvent {} for {}", quoted(frame.file_event()), frame.file()));
-            return true;
-        }
-        last.take(frame.data());
-        return true;
-    });
-    DROVER_CHECK(client.stream(path, query, [&](std::string_view bytes) { return reader.feed(bytes); }));
-    return reader.finish();
+    const auto show = [&](const model::StreamFrame& frame) {
+        if (frame.file_event().empty()) return last.take(frame.data());
+        in.io.warn_line(fmt::format("drover: FileEvent {} for {}", quoted(frame.file_event()), frame.file()));
+    };
+    return read_resumable_stream(client, path, query, {wish.origin, wish.offset}, show);
 }
 
 struct LogTarget {
@@ -157,26 +150,21 @@ int follow_both(Invocation& in, api::Client& client, const LogTarget& target) {
     std::mutex mutex;  // of the two outputs, which may be one terminal
     auto follow = [&](api::Client& from, std::string_view type, const auto& write) -> Status {
         std::string line;  // the beginning of one: shown with its end, or after a heartbeat like a prompt
-        FrameReader reader([&](const model::StreamFrame& frame) {
+        const auto show = [&](const model::StreamFrame& frame) {
             line += frame.data();
             const bool whole = frame.data().empty() || line.size() > kLineBytesMax;
             const size_t end = whole ? line.size() : line.rfind('\n') + 1;
-            if (end == 0) return true;
+            if (end == 0) return;
             std::lock_guard lock(mutex);
             write(std::string_view(line).substr(0, end));
             line.erase(0, end);
-            return true;
-        });
-        api::QueryParams query = {{"task", target.task},
-                                  {"type", std::string(type)},
-                                  {"origin", "start"},
-                                  {"offset", "0"},
-                                  {"follow", "true"}};
-        auto ended = from.stream("/v1/client/fs/logs/" + target.alloc->id(), query,
-                                 [&](std::string_view bytes) { return reader.feed(bytes); });
+        };
+        const api::QueryParams query = {
+            {"task", target.task}, {"type", std::string(type)}, {"follow", "true"}};
+        auto ended = read_resumable_stream(from, "/v1/client/fs/logs/" + target.alloc->id(), query, {}, show);
         std::lock_guard lock(mutex);
         if (!line.empty()) write(line);
-        return ended ? reader.finish() : ended;
+        return ended;
     };
     Status of_stderr;
     std::thread other([&] { of_stderr = follow(*second, "stderr", in.io.err); });

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The commands `cluster init`, `cluster join` and `cluster connect`.
+#include "api/client/server_pool.h"
 #include "base/files.h"
 #include "base/ip_address.h"
 #include "base/isolation.h"
@@ -193,8 +194,8 @@ Result<Profile> profile_for_other_server(const std::string& origin, const std::s
                      "status` shows, after the address");
     profile->address = origin;
     // The profile of a client machine names the client's certificate.
-    if (auto& name = profile->tls_server_name; name.starts_with("client."))
-        name.replace(0, name.find('.'), "server");
+    if (auto name = server_certificate_name(*profile); !name.empty())
+        profile->tls_server_name = std::move(name);
     daemon::AgentEndpoint server;
     server.origin = origin;
     server.options.proxy = http::ProxyOptions::from_environment();
@@ -209,14 +210,43 @@ Result<Profile> profile_for_other_server(const std::string& origin, const std::s
     return std::move(*profile);
 }
 
+// Returns `given` and the servers that the profile's server reports.
+std::vector<std::string> discover_servers(const Profile& profile, std::vector<std::string> given) {
+    api::ClientOptions options;
+    options.address = profile.address;
+    options.tls.ca_file = profile.ca_file;
+    options.tls.server_name = profile.tls_server_name;
+    options.proxy = http::ProxyOptions::from_environment();
+    const auto pool = options.servers = std::make_shared<api::ServerPool>(
+        api::ServerPool::Options{.configured = std::move(given),
+                                 .remembered = {profile.address},
+                                 .learns = !server_certificate_name(profile).empty()});
+    if (const auto client = api::Client::create(std::move(options))) (void)client->at_available_server();
+    return pool->origins();
+}
+
+// Returns a profile for the first of the servers that can be verified.
+Result<Profile> profile_for_servers(const Invocation& in, const std::vector<std::string>& origins,
+                                    const std::string& token) {
+    for (size_t i = 0;; ++i) {
+        auto profile = in.args.size() == 1 ? profile_for_other_server(origins[i], token)
+                                           : profile_for_cluster(origins[i], to_lower(in.args[1]), token);
+        if (profile || i + 1 == origins.size() || !is_transient(profile.error())) return profile;
+        in.io.warn_line(profile.error().message());
+    }
+}
+
 Status run_cluster_connect(Invocation& in) {
-    DROVER_TRY(const auto origin, parse_server_origin(in.args[0]));
+    std::vector<std::string> origins;
+    for (const auto& address : split(in.args[0], ',')) {
+        DROVER_TRY(auto origin, parse_server_origin(std::string(trim(address))));
+        origins.push_back(std::move(origin));
+    }
     DROVER_TRY(const auto token, read_token_argument(in, 2));
-    DROVER_TRY(const auto profile, in.args.size() == 1
-                                       ? profile_for_other_server(origin, token)
-                                       : profile_for_cluster(origin, to_lower(in.args[1]), token));
+    DROVER_TRY(auto profile, profile_for_servers(in, origins, token));
+    profile.servers = discover_servers(profile, std::move(origins));
     DROVER_CHECK(save_profile(profile));
-    in.io.line(fmt::format("The CLI now uses {}. Its profile is {}.", origin, profile_path()));
+    in.io.line(fmt::format("The CLI now uses {}. Its profile is {}.", profile.address, profile_path()));
     warn_of_overriding_variables(in);
     return {};
 }
@@ -267,12 +297,15 @@ std::vector<Command> cluster_setup_commands() {
          .run = run_setup_command<run_cluster_join>},
         {.name = "cluster connect",
          .synopsis = "Sets up this user's CLI for a cluster",
-         .usage = "[options] <address> [<fingerprint> [<token>]]",
+         .usage = "[options] <address>[,<address>...] [<fingerprint> [<token>]]",
          .description =
-             "Verifies the server against the fingerprint of the cluster's CA, and saves the address, CA and "
-             "ACL token in ~/.config/drover. \"-\" reads the token from standard input. With only an "
-             "address, switches the saved profile to another server of the same cluster.\n\nFlags and "
-             "environment variables override this profile. It is never used for another address.",
+             "Verifies a server against the fingerprint of the cluster's CA, and saves the servers' "
+             "addresses, "
+             "the CA and the ACL token in ~/.config/drover. \"-\" reads the token from standard input. "
+             "Without "
+             "a fingerprint, replaces only the addresses of the saved profile.\n\nCommands continue through "
+             "another server if one is lost. Flags and environment variables override the profile, and its "
+             "token is sent only to the cluster's servers.",
          .general = General::None,
          .flags = {token_file},
          .args = {1, 3,

@@ -39,7 +39,7 @@ constexpr NextStep kNextSteps[] = {
      "Check that the token is correct and has not expired or been deleted."},
     {ErrorOrigin::Agent, "ACL support disabled$",
      "To use ACLs, set `enabled = true` in the acl block of every agent."},
-    {ErrorOrigin::Any, "No cluster leader$",
+    {ErrorOrigin::Any, "(?m)No cluster leader$",
      "Try again in a few seconds. If this persists, check with `drover server members` that a majority of "
      "the servers is alive."},
     {ErrorOrigin::Any, "cannot reach the agent of node ",
@@ -85,9 +85,8 @@ std::string_view connection_advice(const api::NoResponse& request, std::string_v
             if (request.failure.system_errno == EACCES)
                 return "Check that your user may access this address.";
             if (request.address == profile_address)
-                return "Check that the agent is running. To switch your CLI profile to another server of "
-                       "this cluster, run `drover cluster connect ADDRESS` with that server's host name or "
-                       "IP address.";
+                return "Check that the agent is running. If all servers have new addresses, run `drover "
+                       "cluster connect ADDRESS` with one of them.";
             return "Check that the agent is running, and that DROVER_ADDR or -address has its address.";
         default:
             return "";

@@ -113,8 +113,8 @@ std::string flags_help(const std::vector<Flag>& flags) {
 const std::vector<Flag>& general_flags() {
     static const std::vector<Flag> flags = {
         {"address", FlagKind::Text,
-         "The agent's address: http://host:port, https://host:port or unix:///path. Overrides DROVER_ADDR "
-         "and NOMAD_ADDR. Default: http://127.0.0.1:4646."},
+         "The agent's address: http://host:port, https://host:port or unix:///path. Separate several "
+         "servers with commas. Overrides DROVER_ADDR and NOMAD_ADDR. Default: http://127.0.0.1:4646."},
         {"region", FlagKind::Text,
          "The region to query. Overrides DROVER_REGION and NOMAD_REGION. Default: the agent's region."},
         {"namespace", FlagKind::Text,

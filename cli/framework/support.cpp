@@ -125,7 +125,8 @@ void ui_hint(Invocation& in, api::Client& client, std::string_view what, std::st
     }
     for (const char* name : {"NOMAD_CLI_SHOW_HINTS", "DROVER_CLI_SHOW_HINTS"})
         if (auto text = env_text(name); text == "0" || text == "false") return;
-    auto reply = client.get("/v1/agent/self");
+    auto server = client.at_available_server();
+    auto reply = server.get("/v1/agent/self");
     if (!reply) return;
     auto value = model::json::parse_value(reply->body);
     if (!value) return;
@@ -137,7 +138,7 @@ void ui_hint(Invocation& in, api::Client& client, std::string_view what, std::st
         at = &it->second;
     }
     if (!at->bool_value()) return;
-    in.io.err(fmt::format("\n\n==> {} in the Web UI: {}{}\n", what, client.address(), visible(path)));
+    in.io.err(fmt::format("\n\n==> {} in the Web UI: {}{}\n", what, server.address(), visible(path)));
 }
 
 std::optional<int> refusal(Invocation& in, std::string_view question, std::string_view on_no) {

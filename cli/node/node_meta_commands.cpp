@@ -30,7 +30,7 @@ int node_meta_apply(Invocation& in) {
     const auto id = meta_node_id(in, *client);
     if (!id) return kExitError;
     request.set_node_id(*id);
-    const auto reply = client->put("/v1/client/metadata", model::json::encode(request));
+    const auto reply = client->put("/v1/client/metadata", model::json::encode(request), {{"node_id", *id}});
     return reply ? kExitOk : fail(in, "Error applying node metadata: {}", reply.error());
 }
 

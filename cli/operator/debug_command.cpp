@@ -297,7 +297,7 @@ int operator_debug(Invocation& in) {
         return usage_error(in, "-log-file-export and -log-lookback cannot be combined");
     const auto default_client = make_client(in);
     if (!default_client) return kExitError;
-    auto options = default_client->options();
+    auto options = default_client->at_available_server().options();
     options.read_timeout_ms = kDebugTimeoutMs;
     auto client = api::Client::create(std::move(options));
     if (!client) return fail_text(in, client.error());

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <set>
 
+#include "api/client/request_failure.h"
 #include "base/clock.h"
 #include "base/host_port.h"
 #include "base/strings.h"
@@ -257,6 +258,7 @@ int operator_api(Invocation& in) {
     if (!reply) return fail(in, "Error performing request: {}", reply.error());
     if (in.on("verbose")) in.io.err(fmt::format("< {} {}\n", reply->status, reply->headers["content-type"]));
     in.io.out(reply->body);
+    if (reply->outcome_unknown) in.io.warn_line(api::kUnknownOutcome);
     if (reply->status >= 200 && reply->status < 300) return kExitOk;
     return reply->body.empty() ? fail(in, "Unexpected response code: {}", reply->status) : kExitError;
 }

@@ -5,6 +5,7 @@
 
 #include <thread>
 
+#include "api/client/request_failure.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/sys/init_wire.h"
@@ -20,6 +21,15 @@ namespace drover::cli {
 namespace {
 
 constexpr int kRegisterRefusalsMax = 3;
+
+// Returns true if the servers may have refused the run itself. An agent's limits on requests and connections
+// also have status 429, but pass within moments.
+bool may_be_refusal(const Error& error) {
+    const auto* response = error.detail<api::ErrorResponse>();
+    if (!response || response->status != 429) return error.code() == Code::Internal;
+    return response->body.find("limits.http_") == std::string::npos &&
+           response->body.find("its connection limit") == std::string::npos;
+}
 
 // Registers a new job exactly once, and returns the server's warnings. A request that fails may still have
 // taken effect, and the API reports both refusals and outages as 500, so the job's existence decides. The
@@ -43,7 +53,7 @@ Result<std::string> register_once(api::Client& client, const RunSpec& spec, cons
         if (!is_transient_error(sent.error())) return sent.error();
         const auto stored = client.get(job_path(id, "/summary"));
         if (stored) return std::string();
-        const bool refused = sent.error().code() == Code::Internal && !is_transient_error(stored.error());
+        const bool refused = may_be_refusal(sent.error()) && !is_transient_error(stored.error());
         if (refused && ++refusals == kRegisterRefusalsMax) return sent.error();
         if (mono_now() > deadline)
             return Error(sent.error())

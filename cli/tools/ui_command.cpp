@@ -51,7 +51,7 @@ int open_web_ui(Invocation& in) {
         if (!found) return fail_text(in, found.error());
         page = *found;
     }
-    const auto url = client->address() + page;
+    const auto url = client->at_available_server().address() + page;
     auto login_url = url;
     if (in.on("authenticate")) {
         const auto created = put_for_value(*client, "/v1/acl/token/onetime", "");

@@ -23,6 +23,7 @@ drover_python_test(NAME cluster_histories LABEL e2e SCRIPT history_test.py TIMEO
 # machine_faults.py compiles shifted_clock.c, so that it also works with the builds of other versions.
 drover_python_test(NAME cluster_clock_faults SLOW LABEL e2e SCRIPT clock_faults_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 600)
+drover_python_test(NAME cluster_cli_failover SLOW LABEL e2e SCRIPT cli_failover_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_waits SLOW LABEL e2e SCRIPT waits_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_faults_long LABEL long SCRIPT faults_test.py ARGS --seed 2 --rounds 5 TIMEOUT 3600
   PROCESSORS 2)

@@ -113,12 +113,13 @@ class MachineSetup(MachinesTest):
         self.assertIn("unknown authority", first.error(f"drover cluster connect {foreign.address}"))
         self.assertIn("its HTTPS port", first.error(f"drover cluster connect {second.address}:4647"))
         self.assertEqual(first.profile.read_text(), before)
-        first.ok(f"drover cluster connect {second.address}")
+        first.ok(f"drover cluster connect {second.address}:1,{second.address}")
         self.assertEqual(json.loads(first.profile.read_text())["Address"], f"https://{second.address}:4646")
         self.assertIn("management", first.ok("drover acl token self"))
 
         second.kill()
-        self.assertIn("connection refused", first.error("drover runs some-run"))
+        self.assertIn("connection refused", first.error("drover agent-info"))
+        self.assertIn("second", first.ok("drover server members"))
         self.assertRegex(second.run("drover doctor").stdout, r"warning +agent +not running.*\n *Fix: ")
         self.assertRegex(first.run("drover doctor").stdout, f"warning +servers +{second.address}:4647")
 

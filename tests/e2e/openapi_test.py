@@ -389,7 +389,8 @@ class Responses(unittest.TestCase):
     def test_cluster(self) -> None:
         with self.covering("Cluster status, search and events"):
             self.run_web()
-            self.get("/v1/", "status/leader", "status/peers", "regions", "problems", "utilization?gpus=true")
+            self.get("/v1/", "status/leader", "status/peers", "status/servers", "regions", "problems",
+                     "utilization?gpus=true")
             self.get("/v1/", "plugins/versions")
             self.get("/v1/event/stream?index=1&topic=", "Job", "Allocation", "Evaluation", "Deployment", "Node")
             self.call("GET /v1/operator/migration")
