@@ -18,13 +18,13 @@ namespace drover::server {
 namespace {
 
 std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
-                                         const model::JobHealth& health, TrackedTime& time) {
+                                         const model::JobHealth& health, const Diagnosis& diagnosis,
+                                         TrackedTime& time) {
     // A job with a retention stays for days after its end, and its failure is the submitter's concern.
     constexpr int64_t kRetainedFailureShownNs = kHour;
     const auto record = job->has_retention() && job->status() == model::kJobStatusDead
                             ? latest_run_record(state, job->namespace_(), job->id())
                             : nullptr;
-    auto diagnosis = diagnose_job(state, *job, health);
     if (diagnosis.cause == Diagnosis::Cause::Placement) time.expire();  // it depends on all nodes
     const auto as = [&](const char* kind, JobBlocker::Severity severity) {
         const bool dated = record && time.has_reached(record->finish_time() + kRetainedFailureShownNs);
@@ -36,17 +36,20 @@ std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
         return as("job-failed", record ? JobBlocker::Warning : JobBlocker::Critical);
     if (by_check && is_impaired(health.status()) && health.unhealthy() >= health.running())
         return as("check-failing", JobBlocker::Critical);
-    const auto running = version_to_run(state, job);
-    if (const auto* down = health.status() == "running" ? nullptr : group_that_is_down(state, *running)) {
-        diagnosis.description = fmt::format("No allocation of group {:?} is serving{}{}", down->name(),
-                                            diagnosis.description.empty() ? "" : ". ", diagnosis.description);
-        return as("service-down", JobBlocker::Critical);
-    }
     if (by_check) return as("check-failing", JobBlocker::Warning);
     if (health.status() == "degraded") return as("job-degraded", JobBlocker::Warning);
     if (diagnosis.cause == Diagnosis::Cause::None) return {};
     return as("job-blocked",
               diagnosis.cause == Diagnosis::Cause::Dependency ? JobBlocker::Routine : JobBlocker::Warning);
+}
+
+std::optional<JobBlocker> outage_blocker(const State& state, const JobPtr& job, Diagnosis diagnosis) {
+    const auto running = version_to_run(state, job);
+    const auto* down = group_that_is_down(state, *running);
+    if (!down) return {};
+    diagnosis.description = fmt::format("No allocation of group {:?} is serving{}{}", down->name(),
+                                        diagnosis.description.empty() ? "" : ". ", diagnosis.description);
+    return JobBlocker{"service-down", JobBlocker::Critical, std::move(diagnosis), false};
 }
 
 // Returns a sentence to append if a blocked batch job would not fit even after all other batch work has
@@ -146,7 +149,13 @@ QueueReason queue_reason(const model::Evaluation& eval, const model::Forecast& f
 std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, const model::JobHealth& health,
                                      TrackedTime& time, size_t& forecasts_left) {
     std::vector<JobBlocker> blockers;
-    if (auto blocker = health_blocker(state, job, health, time)) blockers.push_back(std::move(*blocker));
+    const auto diagnosis = diagnose_job(state, *job, health);
+    if (auto blocker = health_blocker(state, job, health, diagnosis, time))
+        blockers.push_back(std::move(*blocker));
+    // Monitors select problems by kind, so an outage is reported beside its cause.
+    const bool is_critical = !blockers.empty() && blockers[0].severity == JobBlocker::Critical;
+    if (!is_critical && health.status() != "running")
+        if (auto blocker = outage_blocker(state, job, diagnosis)) blockers.push_back(std::move(*blocker));
     if (!blockers.empty() && blockers[0].cause.cause == Diagnosis::Cause::Placement &&
         job->type() == model::kJobTypeBatch && forecasts_left > 0) {
         --forecasts_left;

@@ -13,7 +13,7 @@ struct JobBlocker {
     std::string kind;                              // docs/operating/health.md lists them
     Severity severity;
     Diagnosis cause;
-    bool is_wait = true;  // false if it explains the job's health status
+    bool is_wait = true;  // false if it explains the job's health status; the last of these does so best
 };
 
 // Explaining a blocked batch job takes a forecast, which is expensive. Returns how many one report may make.
