@@ -54,6 +54,12 @@ class Placements {
         std::map<std::string, int64_t> unplaced;  // of those that are neither moved nor updated
         for (const auto& wish : wishes) {
             if (wish.in_stead) continue;
+            if (is_beyond_limit(wish)) {
+                auto& desired = work_.desired[wish.group->name()];
+                desired.set_destructive_update(desired.destructive_update() - 1);
+                desired.set_ignore(desired.ignore() + 1);
+                continue;
+            }
             if (plan_.placements_size() >= work_.placements_max) {
                 work_.out.more = true;
                 return;
@@ -65,11 +71,14 @@ class Placements {
             }
             const bool moved = wish.previous && wish.previous->alloc->desired_transition().migrate();
             const bool updated = makes_room(wish) && !wish.reschedule;
-            if (!place(wish) && !moved && !updated) ++unplaced[wish.group->name()];
+            if (place(wish))
+                count_update(wish);
+            else if (!moved && !updated)
+                ++unplaced[wish.group->name()];
         }
         for (const auto& wish : wishes) {
-            if (!wish.in_stead || unplaced[wish.group->name()]-- <= 0) continue;
-            place(wish);
+            if (!wish.in_stead || is_beyond_limit(wish) || unplaced[wish.group->name()]-- <= 0) continue;
+            if (place(wish)) count_update(wish);
             auto& desired = work_.desired[wish.group->name()];
             desired.set_ignore(desired.ignore() - 1);
             desired.set_destructive_update(desired.destructive_update() + 1);
@@ -77,6 +86,11 @@ class Placements {
     }
 
  private:
+    bool is_beyond_limit(const PlaceWish& wish) { return updates_[wish.group] >= wish.updates_max; }
+    void count_update(const PlaceWish& wish) {
+        if (wish.stop && wish.stop->reason == model::STOP_UPDATING) ++updates_[wish.group];
+    }
+
     // False: there was no room.
     bool place(const PlaceWish& wish, const GroupCounts& rest_of_gang = {}) {
         if (work_.prefetch->holds(wish)) return true;
@@ -209,6 +223,7 @@ class Placements {
     cmd::Plan& plan_;
     const Steer& steer_;
     VersionPlacers placers_{work_};
+    GroupCounts updates_;  // placed, or waiting for their images
 };
 
 }  // namespace

@@ -29,6 +29,9 @@ struct PlaceWish {
     bool in_stead = false;         // an update whose turn comes now only if another of the group finds no room
     bool canary = false;
     JobPtr earlier = nullptr;  // the version to run, which `group` belongs to; null for the current one
+    // An update is placed only while the plan has fewer updates of its group. Those that fit nowhere thus do
+    // not hold up the others.
+    int64_t updates_max = INT64_MAX;
 };
 
 struct LaterWish {   // an allocation is to be looked at again: after its delay, or when its node is given up

@@ -12,6 +12,7 @@ void plan_updates(const ReconcileInput& input, Rollout& rollout, const model::Ta
             leaving.insert(stop.alloc->brief.id);
     StopBudget budget(input.state, *input.job, group, {StopOperation::Update, input.now}, leaving);
     budget.sort(outdated);
+    const StopBudget initial = budget;
     auto& desired = out.desired[group.name()];
     for (const auto& record : outdated) {
         if (!rollout.admits(group, budget, *record)) continue;
@@ -23,6 +24,7 @@ void plan_updates(const ReconcileInput& input, Rollout& rollout, const model::Ta
         const bool now = free || budget.remaining() >= placed;
         out.place.push_back(
             {record->alloc->name(), &group, record, StopWish{record, model::STOP_UPDATING, ""}, false, !now});
+        out.place.back().updates_max = initial.remaining_unproven(*record);
         if (now)
             desired.set_destructive_update(desired.destructive_update() + 1);
         else

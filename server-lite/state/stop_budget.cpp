@@ -3,7 +3,9 @@
 
 #include "model/endings.h"
 #include "model/gangs.h"
+#include "model/job_compare.h"
 #include "model/status.h"
+#include "server-lite/state/canaries.h"
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/serving.h"
 
@@ -47,6 +49,14 @@ bool is_untried_replacement(const AllocRecord& record) {
                                               : group.update().health_check() != "manual";
 }
 
+// Returns true if a deployment has found the allocation unhealthy, or has placed it and got no verdict. An
+// in-place update also clears the verdict, but such an allocation is older than its job version.
+bool lacks_proof_of_health(const AllocRecord& record) {
+    const auto& alloc = record.brief;
+    if (alloc.healthy.has_value()) return !alloc.healthy.value_or(false);
+    return !alloc.deployment_id.empty() && alloc.create_index > record.job->job_modify_index();
+}
+
 }  // namespace
 
 std::string describe(const StopRefusal& refusal) {
@@ -79,6 +89,7 @@ StopBudget::StopBudget(const State& state, const model::Job& job, const model::T
             began = std::min(began, node->drain_strategy().started_at());
     }
     for (const auto& replica : replicas) add(replica, group, deploys ? deployment->id() : "");
+    if (operation.kind == StopOperation::Update && group.gang().empty()) limit_unproven(job, group);
     keeps_one_ = !operation.overdue &&
                  (model::runs_on_every_node(job.type()) ? std::ssize(replicas) : group.count()) > 1;
 }
@@ -109,6 +120,40 @@ void StopBudget::add(const ServiceReplica& replica, const model::TaskGroup& grou
         unavailable_.insert(id);
 }
 
+// Replicas that are not serving may recover by themselves, as after a restart of their database. Replacing
+// them all with a version that has never worked would make the outage permanent.
+void StopBudget::limit_unproven(const model::Job& job, const model::TaskGroup& group) {
+    std::string_view deployment_id;
+    const auto deployment = state_.latest_deployment(job.namespace_(), job.id());
+    if (deployment && deployment->job_version() == job.version() &&
+        deployment->job_create_index() == job.create_index()) {
+        deployment_id = deployment->id();
+        const auto part = deployment->task_groups().find(group.name());
+        if (deployment->status() == model::kDeploymentSuccessful ||
+            (part != deployment->task_groups().end() &&
+             (part->second.healthy_allocs() > 0 || awaits_promotion(part->second))))
+            return;
+    }
+    limits_unproven_ = true;
+    for (const auto& [id, replica] : replicas_) {
+        const auto& record = *replica.record;
+        if (replica.extra || record.brief.deployment_id.empty() ||
+            record.alloc->previous_allocation().empty())
+            continue;
+        // Scaling during an update creates a version that continues it.
+        const auto is_taken_over = [&] {
+            return !record.brief.terminal() && lacks_proof_of_health(record) &&
+                   model::group_update(*record.job, job, group.name()) == model::GroupUpdate::InPlace;
+        };
+        if (record.brief.deployment_id == deployment_id || is_taken_over()) unproven_.insert(id);
+    }
+}
+
+int64_t StopBudget::remaining_unproven(const AllocRecord& record) const {
+    if (!limits_unproven_ || lacks_proof_of_health(record)) return kNoStopLimit;
+    return limit_ - std::ssize(unproven_);
+}
+
 bool StopBudget::is_free(const AllocRecord& record) const {
     const bool unseen =
         !record.brief.terminal() && (record.brief.client_status == model::kAllocClientUnknown ||
@@ -120,6 +165,8 @@ std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
     const auto own = replicas_.find(record.brief.id);
     if (unhealthy_ && operation_.kind == StopOperation::Update)
         return StopRefusal{StopRefusal::Unhealthy, *unhealthy_};
+    if (remaining_unproven(record) <= 0)
+        return StopRefusal{StopRefusal::BudgetUsed, replicas_.at(*unproven_.begin())};
     if (own == replicas_.end() || is_free(record)) return {};
     const auto id = own->first;
     const auto others_in = [&](const auto& set) { return std::ssize(set) - (set.contains(id) ? 1 : 0); };
@@ -139,6 +186,7 @@ std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
 void StopBudget::take(const AllocRecord& record) {
     if (!replicas_.contains(record.brief.id)) return;
     unavailable_.insert(record.brief.id);
+    unproven_.insert(record.brief.id);
     serving_.erase(record.brief.id);
     proven_.erase(record.brief.id);
 }
@@ -146,7 +194,9 @@ void StopBudget::take(const AllocRecord& record) {
 void StopBudget::sort(std::vector<AllocPtr>& records) const {
     std::ranges::stable_sort(records, {}, [&](const AllocPtr& one) {
         const auto id = one->brief.id;
-        return std::tuple(serving_.contains(id), !unavailable_.contains(id), proven_.contains(id));
+        const bool may_recover = limits_unproven_ && !serving_.contains(id) && !lacks_proof_of_health(*one);
+        return std::tuple(serving_.contains(id), may_recover, !unavailable_.contains(id),
+                          proven_.contains(id));
     });
 }
 

@@ -38,9 +38,13 @@ class StopBudget {
     // Orders allocations by how little they would be missed. Keeps the order of equal ones.
     void sort(std::vector<AllocPtr>& records) const;
     int64_t remaining() const { return limit_ - std::ssize(unavailable_); }
+    // Returns how many more replicas, serving or not, the update may replace before its version has been
+    // healthy. INT64_MAX if it has been, or if this allocation has never been healthy itself.
+    int64_t remaining_unproven(const AllocRecord& record) const;
 
  private:
     void add(const ServiceReplica& replica, const model::TaskGroup& group, std::string_view deployment_id);
+    void limit_unproven(const model::Job& job, const model::TaskGroup& group);
 
     const State& state_;
     StopOperation operation_;
@@ -51,6 +55,8 @@ class StopBudget {
     std::set<std::string_view> serving_;
     std::set<std::string_view> proven_;        // serving, and have shown that they stay up
     std::optional<ServiceReplica> unhealthy_;  // in the active deployment
+    bool limits_unproven_ = false;             // the update's version has not been healthy yet
+    std::set<std::string_view> unproven_;      // replicas that it has replaced meanwhile
 };
 
 // Returns false if another operation may have used the job's budget since log index `index`, or is about to.

@@ -57,14 +57,67 @@ class RoutineWorkTest : public ::testing::Test {
 };
 
 TEST_F(RoutineWorkTest, AnUpdateReplacesBrokenReplicasFirst) {
-    const auto web = service_job("web", 3);
+    const auto web = service_job("web", 4);
     deploy(web);
-    for (const char* name : {"web.g[1]", "web.g[2]"})
+    for (const char* name : {"web.g[1]", "web.g[2]", "web.g[3]"})
         ASSERT_TRUE(client_.report(wanted_on(client_, name), "pending"));
+    advance(kSecond);
     run(*server_, changed(web));
     advance(2 * kMinute);
-    EXPECT_EQ(stopped(), (Names{"web.g[1]", "web.g[2]"}));
+    EXPECT_EQ(stopped(), Names{"web.g[1]"});
     EXPECT_NE(problem("update-waiting").description().find("It fails at"), std::string::npos);
+    ASSERT_TRUE(client_.report_healthy(of_version(client_, 1)));
+    EXPECT_EQ(stopped(), (Names{"web.g[1]", "web.g[2]", "web.g[3]"}));
+}
+
+TEST_F(RoutineWorkTest, AnOutageDoesNotLetAnUnprovenVersionSpread) {
+    auto web = service_job("web", 3);
+    deploy(web);
+    const auto old = wanted_on(client_, "web");
+    web = changed(web);
+    run(*server_, web);
+    ASSERT_EQ(stopped(), Names{"web.g[0]"});
+    ASSERT_TRUE(client_.report(old, "pending"));
+    EXPECT_EQ(stopped(), Names{"web.g[0]"});
+    web.mutable_task_groups(0)->set_count(4);
+    run(*server_, web);
+    EXPECT_EQ(stopped(), Names{"web.g[0]"});
+    EXPECT_EQ(wanted_on(client_, "web").size(), 4u);
+}
+
+TEST_F(RoutineWorkTest, AnUnprovenSystemJobReplacesOneStoppedReplica) {
+    FakeClient other(server_->port());
+    ASSERT_TRUE(other.register_node());
+    auto proxy = testing::job("proxy", "system", 1);
+    proxy.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
+    deploy(proxy);
+    ASSERT_TRUE(other.report_healthy(wanted_on(other, "proxy")));
+    for (auto* client : {&client_, &other})
+        ASSERT_TRUE(client->report(wanted_on(*client, "proxy"), "pending"));
+    run(*server_, changed(proxy));
+    advance(kMinute);
+    EXPECT_EQ(allocs_of(*server_, "proxy").size(), 3u);
+}
+
+// Replicas that need their peers would otherwise never become healthy.
+TEST_F(RoutineWorkTest, ACorrectedVersionReplacesAllFailedReplicas) {
+    const auto web = service_job("web", 3);
+    run(*server_, web);
+    ASSERT_TRUE(client_.report_healthy(wanted_on(client_, "web.g[0]"), false));
+    ASSERT_TRUE(client_.report(wanted_on(client_, "web"), "pending"));
+    run(*server_, changed(web));
+    EXPECT_EQ(stopped().size(), 3u);
+}
+
+TEST_F(RoutineWorkTest, ASecondUnprovenVersionReplacesOnlyTheFirst) {
+    const auto web = service_job("web", 3);
+    deploy(web);
+    const auto old = wanted_on(client_, "web");
+    run(*server_, changed(web));
+    ASSERT_EQ(stopped(), Names{"web.g[0]"});
+    ASSERT_TRUE(client_.report(old, "pending"));
+    run(*server_, changed(changed(web)));
+    EXPECT_EQ(stopped(), (Names{"web.g[0]", "web.g[0]"}));
 }
 
 TEST_F(RoutineWorkTest, ASmallerVersionFreesCapacityOnlyOnceItIsHealthy) {
@@ -149,6 +202,7 @@ TEST_F(RoutineWorkTest, ADrainStopsWhatCannotMoveLast) {
     EXPECT_EQ(stopped(), (Names{"db.g[0]", "web.g[0]"}));
     EXPECT_EQ(problem("service-down").subject(), "db");
     EXPECT_EQ(problem("service-down").severity(), "critical");
+    EXPECT_EQ(problem("job-blocked").subject(), "db");
 }
 
 TEST_F(RoutineWorkTest, AServiceThatHasNeverServedIsNotDown) {

@@ -86,6 +86,29 @@ void check_kept_capacity(Ledger& ledger, const State& state, const AllocRecord& 
                      std::string(placed.brief.name));
 }
 
+// Checks that a version replaces few replicas until it has been healthy, whether or not they are serving.
+void check_unproven_update(Ledger& ledger, const State& state, const AllocRecord& placed) {
+    const auto previous = state.alloc(placed.alloc->previous_allocation());
+    const auto deployment = state.deployment(placed.brief.deployment_id);
+    const auto& group = *model::find_group(*placed.job, placed.alloc.task_group());
+    if (!previous || previous->brief.stop_reason != model::STOP_UPDATING ||
+        !previous->brief.healthy.value_or(false) || !deployment || !group.gang().empty() ||
+        !deployment->task_groups().contains(group.name()))
+        return;
+    auto& attempt = ledger.attempt(*placed.alloc, *placed.job);
+    attempt.displaces_healthy = true;
+    if (deployment->task_groups().at(group.name()).healthy_allocs() > 0) return;
+    const auto is_trial = [&](const AllocPtr& other) {
+        const auto& known = ledger.attempt(*other->alloc, *other->job);
+        return known.displaces_healthy && !known.node_failed && !other->brief.server_terminal &&
+               other->brief.deployment_id == deployment->id() && other->alloc.task_group() == group.name();
+    };
+    ledger.check("an unproven version stays within max_parallel",
+                 std::ranges::count_if(state.job_allocs("default", attempt.job_id), is_trial) <=
+                     group.update().max_parallel(),
+                 describe(attempt));
+}
+
 // A leader's last decision can be committed long after its death. The evaluation in that entry has its time.
 int64_t drain_decided_at(const State& state, const AllocRecord& before, const AllocRecord& after) {
     int64_t time = 0;
@@ -154,6 +177,7 @@ void check_availability(Ledger& ledger, const State& state, const AllocRecord* b
     if (!job || job->stop()) return;
     if (!before && job->type() == model::kJobTypeBatch && after.brief.create_index > state.restored)
         check_kept_capacity(ledger, state, after);
+    if (!before && after.brief.create_index > state.restored) check_unproven_update(ledger, state, after);
     auto& attempt = ledger.attempt(*after.alloc, *after.job);
     attempt.was_healthy = after.brief.healthy.value_or(false);
     if (!before || before->brief.terminal() || before->alloc->desired_transition().migrate() ||

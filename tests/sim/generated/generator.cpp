@@ -117,6 +117,7 @@ const std::vector<std::vector<std::string_view>> kOperations = {
 const std::vector<std::vector<std::string_view>> kRoutineWork = {
     {"edit job tasks broken?"},
     {"edit job tasks broken", "wait s=20|60", "revert job"},
+    {"crash-task job pick=0", "crash-task job pick=1", "edit job tasks broken?", "crash-task job pick=2"},
     {"change-template job"},
     {"crash-task job pick=0|1|2"},
     {"drain node deadline=0|300", "wait s=20|60", "undrain node"},

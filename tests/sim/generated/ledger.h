@@ -46,6 +46,7 @@ struct Attempt {
     int64_t restart_began_at = 0;
     int64_t requeued_at = 0;  // when a shutdown last requeued it in place
     bool was_healthy = false, stopped_by_hand = false;
+    bool displaces_healthy = false;  // an update placed it instead of one that had been healthy
 
     const model::TaskGroup& group() const { return *model::find_group(alloc->job(), alloc->task_group()); }
     bool runs(std::string_view task = "") const;  // any task by default
