@@ -215,9 +215,15 @@ std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const st
         fail(in, "{}: {}", lead, jobs.error());
         return std::nullopt;
     }
-    if (model::Run run; jobs->empty() && parse_uint(prefix) &&
-                        client.get_message("/v1/run/" + prefix, run, {{"brief", "true"}}) && !run.archived())
-        return JobName{run.job_id(), run.namespace_(), true};
+    if (jobs->empty() && parse_uint(prefix)) {
+        model::Run run;
+        const auto read = client.get_message("/v1/run/" + prefix, run, {{"brief", "true"}});
+        if (read && !run.archived()) return JobName{run.job_id(), run.namespace_(), true};
+        if (!read && read.error().code() == Code::InvalidArgument) {  // it could mean two runs
+            fail(in, "{}: {}", lead, read.error());
+            return std::nullopt;
+        }
+    }
     if (jobs->empty()) {
         fail(in, "No job(s) with prefix or ID {} found", quoted(prefix));
         warn_of_unknown_namespace(in, client);

@@ -176,6 +176,25 @@ int job_wait(Invocation& in) {
     }
 }
 
+// Returns true if the servers refused only because the run is someone else's, in a namespace whose members
+// have no Unix users of their own. Those share their runs: `job stop` accepts the same prefix.
+bool is_teammates_run(api::Client& client, const model::Run& run, const Error& error) {
+    if (error.code() != Code::PermissionDenied || error.message().find(" belongs to ") == std::string::npos)
+        return false;
+    model::Namespace ns;
+    return client.get_message("/v1/namespace/" + api::escape_segment(run.namespace_()), ns) &&
+           ns.runs().users().empty();
+}
+
+// Asks on a terminal, and otherwise warns. Returns an exit code if the user declines.
+std::optional<int> confirm_teammates_run(Invocation& in, const model::Run& run) {
+    const auto fact = fmt::format("{} belongs to {}", quoted(run.job_id()), quoted(run.submitter()));
+    if (in.io.in_is_terminal && in.io.out_is_terminal)
+        return refusal(in, fmt::format("Run {}. Cancel it?", fact), "Nothing was cancelled");
+    in.io.warn_line("Warning: run " + fact);
+    return std::nullopt;
+}
+
 int control_run(Invocation& in) {
     static const std::map<std::string_view, std::string_view> kDone = {{"hold", "Held"},
                                                                        {"release", "Released"},
@@ -197,12 +216,18 @@ int control_run(Invocation& in) {
     request.mutable_indexes()->Assign(ref.indexes.begin(), ref.indexes.end());
     request.set_all(action == "retry" && in.on("all"));
     // Whoever gives the full ID knows which run it is, and scripts rely on that.
-    const bool is_exact = in.args[0].starts_with(ref.job_id);
+    const auto typed = in.args[0].substr(0, ref.indexes.empty() ? std::string::npos : in.args[0].rfind('['));
+    const bool is_exact = typed == ref.job_id, is_prefix = ref.job_id.starts_with(typed);
     request.set_only_own((action == "cancel" || action == "requeue") && !in.on("force") && !is_exact);
     cluster::RunControlResponse response;
-    if (const auto sent =
-            client->put_message("/v1/run/" + api::escape_segment(ref.job_id), request, response);
-        !sent)
+    const auto path = "/v1/run/" + api::escape_segment(ref.job_id);
+    auto sent = client->put_message(path, request, response);
+    if (!sent && action == "cancel" && is_prefix && is_teammates_run(*client, *run, sent.error())) {
+        if (const auto declined = confirm_teammates_run(in, *run)) return *declined;
+        request.set_only_own(false);
+        sent = client->put_message(path, request, response);
+    }
+    if (!sent)
         return fail(in, "Cannot {} {}: {}", action, quoted(in.args[0]),
                     plain_error(sent.error(), "submit-job"));
     in.io.line(fmt::format("{} {}", kDone.at(action), quoted(ref.indexes.empty() ? ref.job_id : in.args[0])));

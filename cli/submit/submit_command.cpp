@@ -38,12 +38,15 @@ void apply_defaults(const Invocation& in, const model::Namespace& ns, RunSpec& s
 }
 
 // Replaces numbers and unique prefixes with IDs. The servers refuse whatever is unknown.
-void resolve_dependencies(api::Client& client, RunSpec& spec) {
+Status resolve_dependencies(api::Client& client, RunSpec& spec) {
     for (const auto& [name, outcome] : std::exchange(spec.dependencies, {})) {
         auto run = get_run(client, name, true);
+        const bool is_ambiguous = parse_uint(name) && !run && run.error().code() == Code::InvalidArgument;
+        if (is_ambiguous) return run.error();
         if (!run && run.error().code() == Code::NotFound) run = find_run_by_prefix(client, name, unix_now());
         spec.dependencies[run ? run->job_id() : name] = outcome;
     }
+    return {};
 }
 
 Result<std::string> running_first_member(const std::string& job_id, api::Client& client) {
@@ -88,7 +91,7 @@ int submit_run(Invocation& in) {
     if (!script_note) return refuse(script_note.error());
     if (!script_note->empty()) print_run_note(in.io, *script_note);
     apply_defaults(in, *ns, *spec);
-    resolve_dependencies(client, *spec);
+    if (const auto resolved = resolve_dependencies(client, *spec); !resolved) return refuse(resolved.error());
     const auto note = choose_workspace(*ns, directory.string(), *spec);
     if (!note) return refuse(note.error());
     if (!note->empty()) print_run_note(in.io, *note);

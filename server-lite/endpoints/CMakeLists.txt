@@ -34,6 +34,7 @@ drover_server_module(
     job/restart_endpoint.cpp
     job/run_endpoint.cpp
     job/run_environment.cpp
+    job/run_names.cpp
     job/run_notes.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp

@@ -28,6 +28,18 @@ bool has_outcome(const Work& work) {
     return summary && !summary->outcome().empty() && summary->has_progress();
 }
 
+bool is_evaluation_requested(const Work& work) {
+    if (work.eval.triggered_by() == model::kTriggerJobRegister) return true;
+    uint64_t requested = 0, completed = 0;  // log indexes
+    for (const auto& eval : work.state.job_evals(work.job->namespace_(), work.job->id())) {
+        if (eval->status() == model::kEvalStatusComplete)
+            completed = std::max(completed, eval->snapshot_index());
+        else if (eval->triggered_by() == model::kTriggerJobRegister)
+            requested = std::max(requested, eval->create_index());
+    }
+    return requested > completed;
+}
+
 bool close_ended_run(const Work& work, Reconciled& wanted) {
     const auto may_be_rescheduled = [](const AllocPtr& record) {
         return !record->brief.over &&
@@ -107,6 +119,12 @@ bool is_interrupted(const State& state, const model::Job& job, const AllocRecord
         return true;
     if (record.brief.client_terminal) return model::ended_by_interruption(alloc);
     return alloc.desired_transition().migrate() || is_cut_off(state.node(alloc.node_id()).get());
+}
+
+bool finds_further_nodes(StatePtr state, const model::Evaluation& eval, int64_t now) {
+    const auto decision = schedule(
+        {.state = std::move(state), .eval = std::make_shared<const model::Evaluation>(eval), .now = now});
+    return !decision.plan.placements().empty() || decision.blocked.has_value();
 }
 
 namespace {

@@ -15,12 +15,18 @@ using GroupIndexes = std::map<std::string_view, std::vector<int64_t>>;
 GroupAllocs set_aside_indexes(const ReconcileInput& in, GroupIndexes& skipped, Reconciled& out);
 // Returns true if the allocation belongs to the current run, and was or is being preempted or interrupted.
 bool is_interrupted(const State& state, const model::Job& job, const AllocRecord& record);
+// Returns true if the evaluation would start a sysbatch job on further nodes, or wait for their capacity.
+bool finds_further_nodes(StatePtr state, const model::Evaluation& eval, int64_t now);
 
 namespace detail {
 
 // Returns true if the run has ended, and therefore starts nothing without a retry.
 bool has_outcome(const Work& work);
-// Removes all placements of such a run, unless a reschedule policy has a say. Returns true if it applies.
+// Returns true if a user has asked for an evaluation that no scheduler has completed yet. The broker may have
+// dropped it in favour of the current one.
+bool is_evaluation_requested(const Work& work);
+// Removes all placements of a run that has ended, unless a reschedule policy has a say. Returns true if it
+// applies.
 bool close_ended_run(const Work& work, Reconciled& wanted);
 
 // Removes the replacements of preempted and interrupted allocations that are not to be requeued. Gangs that

@@ -299,7 +299,7 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
     int64_t placed = 0;
     bool unfit = false;
     const RunResults results(work.state, *work.job, work.state.summaries.get(Jobs::key(*work.job)).get());
-    const bool run_ended = has_outcome(work);
+    const bool run_ended = has_outcome(work) && !is_evaluation_requested(work);
     for (const auto& node : target_nodes(work, placers, rollout, fallback, group)) {
         if (served.contains(node->id()) || rollout.awaits_turn()) continue;
         const auto previous = ended[node->id()];
@@ -317,6 +317,9 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
         else
             desired.set_place(desired.place() + 1);
     }
+    if (placed > 0 && has_outcome(work))
+        work.notes.push_back(fmt::format(
+            "The run had ended. Group {:?} starts on the nodes that have no result.", group.name()));
     // Nodes that never suit are no failure, as long as some node runs the group or has finished it.
     if (unfit && desired.place() == 0 && served.empty() && desired.ignore() == 0) {
         model::AllocationMetric filtered;

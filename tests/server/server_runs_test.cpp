@@ -451,6 +451,34 @@ TEST_F(RunsTest, HeldGangStartsNoMemberUntilItIsReleased) {
     EXPECT_EQ(allocs_of(*server_, "j").size(), 2);
 }
 
+TEST_F(RunsTest, RetryOfASucceededSysbatchRunStartsOnlyOnNewNodes) {
+    run(*server_, testing::job("j", "sysbatch", 1));
+    end(0, 0);
+    EXPECT_THAT(control("retry"), HasSubstr("succeeded. To run it again"));
+    FakeClient joined(server_->port());
+    ASSERT_TRUE(joined.register_node());
+    EXPECT_EQ(statuses(), "succeeded: succeeded/1");
+    EXPECT_EQ(control("retry"), "");
+    EXPECT_EQ(statuses(), "running: succeeded/1 running/1");
+    ASSERT_TRUE(joined.report(joined.allocs(), "complete"));
+    EXPECT_EQ(statuses(), "succeeded: succeeded/1 succeeded/1");
+}
+
+TEST_F(RunsTest, NumberIsRefusedOnlyIfItCouldMeanAnotherRun) {
+    for (const char* id : {"j", "b", "c", "d", "1st", "20", "21", "3-a", "3-b"})
+        run(*server_, batch_job(id, 1));
+    const auto resolve = [&](const char* name) {
+        RunGetRequest request;
+        request.set_job_id(name);
+        const auto response = call_rpc<RunGetResponse>(server_->port(), "Runs.Get", request);
+        return response ? response->run().job_id() : response.error().message();
+    };
+    EXPECT_THAT(resolve("1"), HasSubstr(R"(number of run "j" and a prefix of "1st":)"));
+    EXPECT_EQ(resolve("2"), "b");
+    EXPECT_THAT(resolve("3"), HasSubstr(R"(number of run "c" and a prefix of "3-a", "3-b":)"));
+    EXPECT_EQ(resolve("4"), "d");
+}
+
 TEST_F(RunsTest, PrefixSelectsLiveAndCollectedRuns) {
     run(*server_, array(1, 0));
     purge();

@@ -12,8 +12,10 @@
 #include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/job/run_names.h"
 #include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/run_controls.h"
 #include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 
@@ -57,22 +59,6 @@ Status check_is_run(const model::Job& job) {
                           job.id());
     return make_error(Code::InvalidArgument, "job {:?} is a {} job: expected a batch or sysbatch job",
                       job.id(), job.type());
-}
-
-// Returns the ID of the run that `name` is the number of, unless a job or record has that name.
-std::string resolve_run_id(const State& state, const std::string& ns, const std::string& name) {
-    const uint64_t number = parse_uint(name).value_or(0);
-    std::string id = name;
-    if (number == 0 || state.job(ns, name) || latest_run_record(state, ns, name)) return id;
-    state.jobs.scan_prefix(pair_key(ns, ""), [&](std::string_view, const JobPtr& job) {
-        if (job->run_number() == number) id = job->id();
-    });
-    state.runs.scan_prefix(pair_key(ns, ""), [&](std::string_view, const RowPtr<Runs>& record) {
-        if (record->number() == number && !state.job(ns, record->job_id()) &&
-            latest_run_record(state, ns, record->job_id()) == record)
-            id = record->job_id();
-    });
-    return id;
 }
 
 // The filters of a list request that jobs and records have in common.
@@ -123,7 +109,7 @@ Result<uint64_t> run_get(const cluster::RunGetRequest& request, const State& sta
                          cluster::RunGetResponse& response) {
     const auto ns = namespace_of(request.query());
     uint64_t index = state.table(TableId::Jobs);
-    const auto id = resolve_run_id(state, ns, request.job_id());
+    DROVER_TRY(const auto id, resolve_run_id(state, ns, request.job_id()));
     if (const auto job = state.job(ns, id)) {
         DROVER_CHECK(check_is_run(*job));
         *response.mutable_run() = current_run(state, *job, !request.brief(), now);
@@ -250,6 +236,13 @@ Status select_targets(const model::Job& job, const model::Run& run, const RunCon
                       whole ? "no index" : "none of these indexes", job.id(), whole ? "failed yet" : "ended");
 }
 
+// Returns true if the request is for a whole sysbatch run that has succeeded, and is not to repeat any of it.
+bool selects_succeeded_sysbatch(const State& state, const model::Job& job, const RunControlRequest& request) {
+    const auto summary = state.summary(job.namespace_(), job.id());
+    return model::runs_on_every_node(job.type()) && !request.all() && request.indexes().empty() && summary &&
+           summary->outcome() == model::kRunSucceeded;
+}
+
 // Returns the allocation of this job whose identity the token is. Without ACLs, the Caller does not name it.
 AllocPtr calling_member(const State& state, const model::Job& job, const std::string& token, int64_t now) {
     const auto claims = verify_cluster_token(state, token, now, kMinute);
@@ -330,7 +323,7 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
                           request.action());
     const auto state = replica.store.snapshot();
     const auto ns = namespace_of(request.write());
-    const auto id = resolve_run_id(*state, ns, request.job_id());
+    DROVER_TRY(const auto id, resolve_run_id(*state, ns, request.job_id()));
     const auto job = state->job(ns, id);
     if (!job && latest_run_record(*state, ns, id))
         return make_error(Code::NotFound,
@@ -366,9 +359,14 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
     control.set_job_modify_index(job->job_modify_index());
     control.set_versions_kept(static_cast<uint32_t>(replica.config.job_tracked_versions()));
     control.set_stopped_by(stopped_by);
-    DROVER_CHECK(requeues ? select_requeued(*state, *job, request, own, control)
-                          : select_targets(*job, current_run(*state, *job, true, replica.runtime.unix_now()),
-                                           request, control));
+    auto eval = new_eval(replica.runtime, *job, model::kTriggerJobRegister);
+    const int64_t now = replica.runtime.unix_now();
+    const bool extends =
+        retries && selects_succeeded_sysbatch(*state, *job, request) && finds_further_nodes(state, eval, now);
+    if (requeues)
+        DROVER_CHECK(select_requeued(*state, *job, request, own, control));
+    else if (!extends)
+        DROVER_CHECK(select_targets(*job, current_run(*state, *job, true, now), request, control));
     if (retries) {
         auto again = *job;
         again.set_stop(false);
@@ -378,7 +376,8 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
         std::string warnings;
         DROVER_CHECK(admission::enforce(*state, {again, *caller, "register"}, warnings));
     }
-    *control.mutable_eval() = new_eval(replica.runtime, *job, model::kTriggerJobRegister);
+    // A retry would forget the results of all nodes. An evaluation keeps them.
+    *(extends ? command.mutable_alloc_transition()->add_evals() : control.mutable_eval()) = std::move(eval);
     return command;
 }
 
@@ -386,7 +385,7 @@ RunControlResponse controlled_at(const RunControlRequest& request, const State& 
     RunControlResponse response;
     response.mutable_meta()->set_index(index);
     const auto ns = namespace_of(request.write());
-    response.set_eval_id(eval_created_at(index, state, ns, resolve_run_id(state, ns, request.job_id())));
+    response.set_eval_id(eval_created_at(index, state, ns, run_id_by_number(state, ns, request.job_id())));
     return response;
 }
 
@@ -405,7 +404,7 @@ void register_run_endpoints(Endpoints& e) {
         "Runs.Get",
         [&replica](const auto& request) {
             const auto ns = namespace_of(request.query());
-            const auto key = job_key(ns, resolve_run_id(*replica.store.snapshot(), ns, request.job_id()));
+            const auto key = job_key(ns, run_id_by_number(*replica.store.snapshot(), ns, request.job_id()));
             return Endpoints::Keys{watch::row<Jobs>(key), watch::row<Summaries>(key),
                                    watch::group<Allocs>(Allocs::ByJob, key)};
         },

@@ -2,6 +2,7 @@
 // The invariants that hold once all faults are repaired.
 #include "proto/cluster/health.pb.h"
 #include "server-lite/state/dependencies.h"
+#include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 #include "tests/sim/generated/cluster.h"
 
@@ -155,6 +156,34 @@ void check_counts(Cluster& cluster) {
     cluster.ledger.check("health is silent", problems.empty(), problems);
 }
 
+bool is_open_to_further_nodes(const model::Job& job) {
+    return job.type() == model::kJobTypeSysBatch && is_run(job) && !job.stop();
+}
+
+// Checks that an evaluation starts a sysbatch job on each node without a result, and on no other.
+void check_further_nodes(Cluster& cluster, User& user, const model::Job& job) {
+    const auto results_now = [&] {
+        return RunResults(*cluster.state(), job, cluster.state()->summary("default", job.id()).get());
+    };
+    const auto before = results_now();
+    cluster.ledger.note("evaluate job=" + job.id());
+    if (!user.perform({"evaluate", {{"job", job.id()}}})) return;
+    cluster.wait(1);
+    const auto after = results_now();
+    for (const auto& group : job.task_groups())
+        for (const auto& client : cluster.clients) {
+            const auto& node = client.node();
+            const auto& was = before.at(group.name(), before.index_of_node(group.name(), node.id()));
+            const auto& is = after.at(group.name(), after.index_of_node(group.name(), node.id()));
+            const auto detail = fmt::format("{}.{} on {}", job.id(), group.name(), node.name());
+            if (!was.outcome().empty() && !is_requeued(was.outcome(), group))
+                cluster.ledger.check("an evaluation places nothing", is.attempts() == was.attempts(), detail);
+            else if (was.attempts() == 0 && group.count() > 0 && !is_excused(*cluster.state(), job) &&
+                     std::ranges::count(job.constraints(), node.name(), &model::Constraint::r_target) == 0)
+                cluster.ledger.check("an evaluation reaches further nodes", is.attempts() > 0, detail);
+        }
+}
+
 void check_evaluations(Cluster& cluster, User& user) {
     const auto state = cluster.state();
     const auto jobs = all_jobs(cluster);
@@ -169,6 +198,7 @@ void check_evaluations(Cluster& cluster, User& user) {
             return;
     }
     for (const auto& job : jobs) {
+        if (is_open_to_further_nodes(*job)) continue;
         const size_t before = cluster.ledger.attempts.size();
         cluster.ledger.note("evaluate job=" + job->id());
         if (!user.perform({"evaluate", {{"job", job->id()}}})) continue;
@@ -176,6 +206,8 @@ void check_evaluations(Cluster& cluster, User& user) {
         cluster.ledger.check("an evaluation places nothing", cluster.ledger.attempts.size() == before,
                              job->id());
     }
+    for (const auto& job : jobs)  // last, because these placements can affect other jobs
+        if (is_open_to_further_nodes(*job)) check_further_nodes(cluster, user, *job);
 }
 
 // Of generated jobs, with their shutdown delays and kill timeouts.

@@ -6,6 +6,7 @@
 #include "proto/cluster/rollouts.pb.h"
 #include "proto/cluster/runs.pb.h"
 #include "proto/cluster/scaling.pb.h"
+#include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
@@ -49,6 +50,19 @@ model::Job edited(model::Job job, const Step& step) {
     constraint.set_operand("!=");
     constraint.set_r_target("n" + step.text("avoid"));
     return job;
+}
+
+// Lets a sysbatch run change its outcome, and start on the nodes that have no final result.
+void allow_further_nodes(const State& state, const model::Job& job, JobIntent& intent, uint64_t at) {
+    const RunResults results(state, job, state.summary("default", job.id()).get());
+    for (const auto& group : job.task_groups()) {
+        const int64_t known = results.size(job, group);
+        intent.reopen.grant(at, known, INT64_MAX, group.name());
+        for (int64_t index = 0; index < known; ++index)
+            if (const auto& outcome = results.at(group.name(), index).outcome();
+                outcome.empty() || is_requeued(outcome, group))
+                intent.reopen.grant(at, index, index, group.name());
+    }
 }
 
 }  // namespace
@@ -181,6 +195,7 @@ std::optional<bool> User::control_run(const Step& step, const model::Job& job) {
         auto request = job_request<cluster::JobEvaluateRequest>(job);
         request.set_force_reschedule(step.has("force"));
         if (step.has("force")) intent.reopen.grant(at);
+        if (job.type() == model::kJobTypeSysBatch) allow_further_nodes(*cluster_.state(), job, intent, at);
         return cluster_.call("Job.Evaluate", request);
     }
     if (step.verb == "launch") {
