@@ -26,4 +26,4 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     restore_reporter.cpp
     task_config_check.cpp
 )
-drover_test(NAME agent_node_service PCH FULL SRCS node_service_test.cpp DEPS agent)
+drover_test(NAME agent_node_service PCH FULL SRCS node_service_test.cpp restart_notice_test.cpp DEPS agent)

@@ -33,6 +33,7 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
                                 std::vector<std::string>& files, std::vector<std::string>& unenforced) {
     AgentConfig config = flags.dev ? jobspec::dev_agent_config() : jobspec::default_agent_config();
     config.mutable_server()->clear_bootstrap_expect();
+    config.mutable_server()->clear_failover_heartbeat_ttl();  // AgentProcess must know whether it is set
     if (!flags.dev) config.mutable_client()->clear_cgroup_parent();
     files.clear();
     apply_dev_integrations(flags, config);

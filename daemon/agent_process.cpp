@@ -103,6 +103,10 @@ AgentProcess::~AgentProcess() {
 
 Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings) {
     std::unique_ptr<AgentProcess> process(new AgentProcess);
+    auto& server = *settings.config.mutable_server();
+    process->failover_ttl_configured_ = server.has_failover_heartbeat_ttl();
+    if (!server.has_failover_heartbeat_ttl())
+        server.set_failover_heartbeat_ttl(jobspec::default_agent_config().server().failover_heartbeat_ttl());
     process->settings_ = std::move(settings);
     DROVER_TRY(process->tls_, ports::ClusterTls::create(process->settings_.config));
     if (auto identity = process->tls_->identity())
@@ -173,6 +177,7 @@ Status AgentProcess::start_server() {
     DROVER_TRY(o.keystore_cipher, open_keystore_cipher(settings_.config, settings_.dev));
     o.tls = tls_;
     o.open_http = is_open();
+    o.failover_ttl_configured = failover_ttl_configured_;
     o.metrics_token = new_uuid();
     o.memory = memory_;
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
@@ -196,7 +201,8 @@ Status AgentProcess::start_client() {
     }
     auto client = c.client();
     agent::complete_directories(client, settings_.data_dir);
-    if (!settings_.stop_tasks) agent::send_restart_notice(*cluster_, client.state_dir());
+    const auto notice =
+        settings_.stop_tasks ? std::jthread() : agent::send_restart_notice(*cluster_, client.state_dir());
     const std::string prefix = install_prefix();
     agent::ClientOptions o;
     o.config = std::make_shared<const agentconfig::AgentConfig>(c);

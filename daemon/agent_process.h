@@ -108,6 +108,7 @@ class AgentProcess {
     std::unique_ptr<ExpiryMonitor> expiry_;   // null without TLS
     std::shared_ptr<http::TlsServer> https_;  // null: HTTP has none
     std::unique_ptr<server::JoinableServer> server_;
+    bool failover_ttl_configured_ = false;
     std::shared_ptr<const server::ServerOptions> server_options_;
     std::unique_ptr<CertificateRenewer> renewer_;  // null unless the certificate is from the cluster CA
     std::unique_ptr<agent::RemoteCluster> remote_;

@@ -129,6 +129,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         request.set_status(std::string(model::kNodeStatusReady));
         if (callbacks.report) callbacks.report(*request.mutable_report());
         request.mutable_report()->set_time(unix_now());
+        if (last_beat != 0) request.set_last_answer_age_ns(mono_now() - last_beat);
         call<cluster::NodeHeartbeatResponse>(
             "Node.UpdateStatus", std::move(request), [](Impl& self, auto result) {
                 if (!result && result.error().code() == Code::NotFound) {

@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "model/heartbeat_timing.h"
 #include "ports/cluster_port.h"
 
 namespace boost::asio {
@@ -62,7 +63,7 @@ class ServerLink {
     };
     struct Timing {
         int64_t retry_min_ns = 250'000'000;
-        int64_t retry_max_ns = 15'000'000'000;
+        int64_t retry_max_ns = model::kHeartbeatBackoffMaxNs;
         int64_t poll_wait_ns = 300'000'000'000;
         int64_t batch_min_ns = 2'000'000;    // another status that comes alone leaves after this
         int64_t batch_max_ns = 200'000'000;  // when only events are to tell; under load half of it

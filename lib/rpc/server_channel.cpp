@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/heartbeat_timing.h"
 #include "model/readable.h"
 #include "rpc/cluster_tls.h"
 #include "rpc/grpc_channel.h"
@@ -16,8 +17,6 @@ namespace drover::ports {
 namespace {
 
 constexpr int64_t kCallNs = 30 * kSecond;
-// Timeout of a heartbeat RPC. Two attempts fit into the 10 s heartbeat grace period.
-constexpr int64_t kHeartbeatNs = 4 * kSecond;
 // Timeout of CSI controller RPCs, during which the leader waits for a CSI plugin.
 constexpr int64_t kStorageNs = 5 * kMinute;
 constexpr int64_t kBlockingDefaultNs = 5 * kMinute;
@@ -29,7 +28,8 @@ constexpr int64_t kBlockingSlackNs = 20 * kSecond;
 int64_t deadline_of(const google::protobuf::MethodDescriptor& method,
                     const google::protobuf::Message& request) {
     if (method.service()->name() == "CSIController") return kStorageNs;
-    if (request.GetDescriptor() == cluster::NodeUpdateStatusRequest::descriptor()) return kHeartbeatNs;
+    if (request.GetDescriptor() == cluster::NodeUpdateStatusRequest::descriptor())
+        return model::kHeartbeatTimeoutNs;
     const auto* field = request.GetDescriptor()->FindFieldByName("query");
     if (field == nullptr || field->message_type() != cluster::QueryOptions::descriptor()) return kCallNs;
     const auto& query =
@@ -77,7 +77,7 @@ grpc::ChannelArguments arguments() {
     out.SetMaxReceiveMessageSize(-1);  // lists can be long, and the servers are trusted
     out.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
     out.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // also the connect timeout; allows for WAN latency
-    out.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);
+    out.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, model::kReconnectBackoffNs / kMillisecond);
     // Send keepalive pings rarely, because older drover servers answer frequent pings with GOAWAY. Servers
     // send their own pings more often, so a healthy connection needs none from this side. The keepalive
     // timeout also limits how long sent data may stay unacknowledged.

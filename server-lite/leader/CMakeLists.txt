@@ -14,6 +14,7 @@ drover_server_module(
     federation_watcher.cpp
     health_monitor.cpp
     heartbeats.cpp
+    heartbeats_silence.cpp
     janitor.cpp
     key_rotator.cpp
     machine_manager.cpp

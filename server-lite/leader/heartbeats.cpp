@@ -8,6 +8,7 @@
 #include "server-lite/leader/health_monitor.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -23,6 +24,15 @@ bool awaits_evaluation(const State& state, const model::Allocation& alloc, uint6
 
 }  // namespace
 
+Heartbeats::Heartbeats(Term& term, SuspendDetector& awake, const HealthMonitor& health, bool elected)
+    : Duty(term),
+      awake_(awake),
+      health_(health),
+      elected_at_(replica_.runtime.mono_now()),
+      reachable_since_(elected_at_),
+      may_shorten_(elected && !replica_.options.failover_ttl_configured &&
+                   !replica_.store.snapshot()->on_hold() && !waits_for_nodes(*replica_.store.snapshot())) {}
+
 void Heartbeats::begin(const State& state) {
     {
         const std::lock_guard lock(mutex_);
@@ -30,7 +40,7 @@ void Heartbeats::begin(const State& state) {
     }
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         if (node->status() != model::kNodeStatusDown)
-            start(node->id(), replica_.config.failover_heartbeat_ttl());
+            start(node->id(), replica_.config.failover_heartbeat_ttl(), Cause::Election);
     });
     term_.post([this] {
         replica_.store.snapshot()->usage.each(
@@ -58,7 +68,7 @@ Heartbeats::Contact Heartbeats::contact(const std::string& node_id) const {
     const auto found = timers_.find(node_id);
     if (found == timers_.end() || found->second.awake != awake_.since()) return {};
     const int64_t age = replica_.runtime.mono_now() - found->second.started;
-    return {.age_ns = found->second.from_heartbeat ? std::optional(age) : std::nullopt,
+    return {.age_ns = found->second.cause == Cause::Heartbeat ? std::optional(age) : std::nullopt,
             .overdue = is_overdue(found->second, replica_.runtime.mono_now())};
 }
 
@@ -85,20 +95,27 @@ int64_t Heartbeats::reset(const std::string& node_id) {
         ttl = base_ttl();
     }
     ttl += static_cast<int64_t>(replica_.runtime.random() % static_cast<uint64_t>(std::max<int64_t>(1, ttl)));
-    start(node_id, ttl + replica_.config.heartbeat_grace(), /*from_heartbeat=*/true);
+    start(node_id, ttl + replica_.config.heartbeat_grace(), Cause::Heartbeat);
     return ttl;
 }
 
-void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, bool from_heartbeat) {
+void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, Cause cause) {
     std::lock_guard lock(mutex_);
     auto& timer = timers_[node_id];
     if (timer.id != 0) term_.cancel(timer.id);
     timer.generation = ++generations_;
     timer.started = replica_.runtime.mono_now();
-    timer.from_heartbeat = from_heartbeat;
+    timer.cause = cause;
+    timer.services_marked = false;
     timer.restarts = 0;
     timer.due = timer.started + ttl_ns - replica_.config.heartbeat_grace();
-    if (from_heartbeat) last_heartbeat_ = timer.started;
+    if (cause == Cause::Heartbeat) {
+        const int64_t gap = timer.started - std::max(last_heartbeat_, elected_at_);
+        if (gap > 2 * base_ttl() + replica_.config.heartbeat_grace()) reachable_since_ = timer.started;
+        last_heartbeat_ = timer.started;
+    } else {
+        schedule_review();
+    }
     timer.awake = awake_.since();
     timer.id =
         term_.after(ttl_ns, [this, node_id, generation = timer.generation] { expired(node_id, generation); });
@@ -140,14 +157,14 @@ int64_t Heartbeats::extension(Timer& timer) const {
     if (const int64_t awake = awake_.since();
         std::exchange(timer.awake, awake) != awake && ++timer.restarts <= kRestartsMax) {
         timer.started = now;
-        timer.from_heartbeat = false;
+        timer.cause = Cause::Other;
         return failover;
     }
     if (const auto faulty = health_.last_faulty();
         faulty && *faulty >= timer.started && *faulty + failover > now)
         return *faulty + failover - now;
     // Another node's heartbeat shows that this leader was reachable.
-    if (!timer.from_heartbeat || timers_.size() < 2 || last_heartbeat_ >= timer.due) return 0;
+    if (timer.cause != Cause::Heartbeat || timers_.size() < 2 || last_heartbeat_ >= timer.due) return 0;
     const int64_t all_overdue = last_heartbeat_ + 2 * base_ttl() + replica_.config.heartbeat_grace();
     if (now < all_overdue) return std::min(kSecond, all_overdue - now);
     timer.due = 0;  // extend only once, since all nodes may really have failed
@@ -170,7 +187,7 @@ void Heartbeats::expired(const std::string& node_id, uint64_t generation) {
                           {{"node_id", node_id}, {"wait", format_duration(more)}});
             found->second.id =
                 term_.after(more, [this, node_id, generation] { expired(node_id, generation); });
-            return;
+            return schedule_review();
         }
         timers_.erase(found);
     }

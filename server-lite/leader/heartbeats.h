@@ -2,7 +2,8 @@
 // Keeps one heartbeat timer per node. When a timer expires, marks the node down and creates evaluations for
 // its jobs in the same log entry. Timers are not persisted. After an election, or after the leader's machine
 // resumes from suspend, every node has `failover_heartbeat_ttl` to send a heartbeat.
-// It has that time again if the leader may be the cause of its silence.
+// It has that time again if the leader may be the cause of its silence. heartbeats_silence.cpp shortens the
+// wait after an election, and takes silent nodes out of service lookups.
 #pragma once
 #include <mutex>
 #include <optional>
@@ -19,14 +20,19 @@ class HealthMonitor;
 
 class Heartbeats final : public Duty {
  public:
-    Heartbeats(Term& term, SuspendDetector& awake, const HealthMonitor& health)
-        : Duty(term), awake_(awake), health_(health) {}
+    // `elected` is false if the term's duties begin again after a restore.
+    Heartbeats(Term& term, SuspendDetector& awake, const HealthMonitor& health, bool elected);
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
 
     // Restarts the node's timer. Returns the TTL in ns within which the next heartbeat is due.
     int64_t reset(const std::string& node_id);
-    void start(const std::string& node_id, int64_t ttl_ns, bool from_heartbeat = false);
+    enum class Cause { Election, Heartbeat, Other };  // of a timer's start
+    void start(const std::string& node_id, int64_t ttl_ns, Cause cause = Cause::Other);
+    // Gives an agent that is restarting `failover_heartbeat_ttl`, and records that for the next leader.
+    void await_restart(const model::Node& node);
+    // Takes a heartbeat's `last_answer_age_ns`, which shows for how long the cluster had no leader.
+    void note_last_answer(int64_t age_ns);
     size_t active() const;
 
     struct Contact {
@@ -53,9 +59,10 @@ class Heartbeats final : public Duty {
         // suspended.
         int64_t awake = 0;
         int64_t started = 0;
-        bool from_heartbeat = false;  // started by a heartbeat
-        int64_t due = 0;              // when that heartbeat's successor was due
-        int restarts = 0;             // after suspensions and clock steps
+        Cause cause = Cause::Other;
+        int64_t due = 0;               // when the heartbeat's successor was due
+        int restarts = 0;              // after suspensions and clock steps
+        bool services_marked = false;  // see state/silent_services.h
     };
     // Returns the heartbeat TTL without random jitter, which can up to double it. The caller must hold
     // `mutex_`.
@@ -70,14 +77,28 @@ class Heartbeats final : public Duty {
     // the node's failure in the log, and no other evaluation would then cover the allocation.
     void evaluate_lost_allocs(const std::string& node_id);
 
+    // Checks the silent nodes each second, for as long as there is something to decide about one.
+    void review();
+    void mark_services(const State& state, const std::string& node_id);
+    // The caller of these must hold `mutex_`. `search_ns` is the time in which a healthy client finds the
+    // leader.
+    void schedule_review();
+    void shorten_election_wait(const State& state, int64_t search_ns);
+    bool is_probably_dead(const Timer& timer, int64_t search_ns) const;
+
     SuspendDetector& awake_;
     const HealthMonitor& health_;
+    const int64_t elected_at_;  // in monotonic time
     mutable std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;
     Reports reports_;
     std::vector<std::string> silent_;
     int64_t silent_until_ = 0;    // when to find them again, in monotonic time
     int64_t last_heartbeat_ = 0;  // from any node, in monotonic time
+    int64_t reachable_since_;     // when the last period without any heartbeat ended
+    bool may_shorten_;            // the wait after the election can still end early
+    bool outage_was_short_ = false;
+    bool review_scheduled_ = false;
     uint64_t generations_ = 0;
     // Timers from before begin() never expire. They only record the last contact while the cluster is on
     // hold.

@@ -94,7 +94,7 @@ class Leader final : public Term {
     PlanApplier plans{*this, deps_.metrics};
     Evaluations evaluations{*this};
     HealthMonitor health{*this, deps_.membership};
-    Heartbeats heartbeats{*this, deps_.awake, health};
+    Heartbeats heartbeats{*this, deps_.awake, health, deps_.elected};
     EvalRunner runner{*this, deps_.metrics, evaluations, plans, heartbeats};
     RemoteWorkers workers{*this, evaluations.broker, runner, deps_.scheduler_pool};
     VariableLocks locks{*this, deps_.awake};

@@ -25,6 +25,7 @@ drover_server_module(
     scores.cpp
     service_replicas.cpp
     serving.cpp
+    silent_services.cpp
     state.cpp
     state_store.cpp
     stop_budget.cpp

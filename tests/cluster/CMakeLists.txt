@@ -6,6 +6,7 @@ drover_python_test(NAME cluster_five_machines SLOW LABEL e2e SCRIPT five_machine
 drover_python_test(NAME cluster_machine_setup SLOW LABEL e2e SCRIPT machine_setup_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_isolated_server LABEL e2e SCRIPT isolated_server_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_keepalive LABEL e2e SCRIPT keepalive_test.py TIMEOUT 600)
+drover_python_test(NAME cluster_silent_node SLOW LABEL e2e SCRIPT silent_node_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_scheduler_workers LABEL e2e SCRIPT scheduler_workers_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_repair SLOW LABEL e2e SCRIPT repair_test.py TIMEOUT 900
   ARGS Repair DamagedStorage SingleServer AllServersLost FormerServers)

@@ -315,7 +315,7 @@ void add_silent_nodes(const State& state, const Heartbeats& heartbeats, ProblemV
         if (!heartbeats.contact(node->id()).overdue) return;
         ProblemSubject(out, *node)
             .add("node-silent", kSeverityWarning,
-                 fmt::format("The node sends no heartbeats. It is marked down after failover_heartbeat_ttl "
+                 fmt::format("The node sends no heartbeats. It is marked down within failover_heartbeat_ttl "
                              "(5 minutes by default). {}",
                              kCheckNodeAdvice));
     });

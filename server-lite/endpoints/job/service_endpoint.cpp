@@ -4,6 +4,7 @@
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/silent_services.h"
 
 namespace drover::server {
 namespace {
@@ -157,8 +158,7 @@ struct ServiceIndex {
 };
 
 bool matches_request(const cluster::ServiceInstancesRequest& r, const ServiceRegistration& service) {
-    const bool hidden = service.passing_only() && service.status() != model::kServicePassing;
-    if (hidden && !r.service_name().empty() && !r.all()) return false;
+    if (is_hidden_by_checks(service) && !r.service_name().empty() && !r.all()) return false;
     return (r.service_name().empty() || service.service_name() == r.service_name()) &&
            (r.job_id().empty() || service.job_id() == r.job_id()) &&
            (r.node_id().empty() || service.node_id() == r.node_id());
@@ -216,8 +216,11 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
     for (const auto& node_id : r.previous_nodes())
         if (awaits_services(s, node_id)) awaited.insert(node_id);
     std::vector<const ServiceRegistration*> found;  // owned by the state
+    // A lookup asks for a name, or for the whole catalog, from which agents serve DNS and the Consul API.
+    const bool is_lookup = !r.all() && r.job_id().empty() && r.alloc_id().empty() && r.node_id().empty();
+    SilentInstanceFilter silent(s);
     each_instance(r, s, scope, [&](const ServicePtr& service) {
-        if (!matches_request(r, *service)) return true;
+        if (!matches_request(r, *service) || (is_lookup && silent.omits(*service))) return true;
         if (r.has_previous() && awaits_services(s, service->node_id()))
             awaited.insert(service->node_id());
         else if (page.accepts([&](size_t) { return service; }, [&] { return page_token(*service); }))
@@ -226,7 +229,11 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
     });
     DROVER_CHECK(page.status());
     if (!r.choose().empty()) DROVER_CHECK(model::choose_instances(r.choose(), found));
-    for (const auto* service : found) *out.add_services() = *service;
+    for (const auto* service : found) {
+        auto& listed = *out.add_services() = *service;
+        // Otherwise the mark could change a template's output, and restart its task.
+        if (is_lookup && !listed.meta().empty()) listed.mutable_meta()->erase(kNodeSilentMeta);
+    }
     for (const auto node_id : awaited) out.add_awaited_nodes(std::string(node_id));
     return s.table(TableId::ServiceRegistrations);
 }

@@ -21,6 +21,7 @@
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/state/log_identity.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/silent_services.h"
 #include "tls/join_token.h"
 
 namespace drover::server {
@@ -41,7 +42,8 @@ void fill(Replica& replica, const DutyRef<Heartbeats>& current_heartbeats, NodeH
     response.set_on_hold(state->on_hold());
     response.set_log_lineage(log_lineage(*state));
     if (const auto node = state->node(node_id))  // a restored state knows nothing of what the node said since
-        response.set_given_up_index(std::max(node->last_missed_heartbeat_index(), state->restored));
+        response.set_given_up_index(std::max(
+            {node->last_missed_heartbeat_index(), state->restored, silent_mark_index(*state, node_id)}));
 }
 
 void node_register(Replica& replica, TokenResolver& resolver, const DutyRef<Heartbeats>& current_heartbeats,
@@ -138,21 +140,16 @@ void node_update_status(Replica& replica, const DutyRef<Heartbeats>& current_hea
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
     if (auto own = check_node_instance(*node, r.instance_id()); !own) return done(std::move(own).error());
     if (r.status() == model::kAgentRestarting) {
-        // Only once after a heartbeat, so that an agent that keeps crashing cannot hold its node.
-        if (const auto heartbeats = current_heartbeats();
-            heartbeats && heartbeats->contact(node->id()).age_ns) {
-            log::info("server.heartbeat", "waiting for an agent that is restarting",
-                      {{"node_id", node->id()}});
-            heartbeats->start(node->id(),
-                              replica.config.failover_heartbeat_ttl() + replica.config.heartbeat_grace());
-        }
+        if (const auto heartbeats = current_heartbeats()) heartbeats->await_restart(*node);
         return done(NodeHeartbeatResponse());
     }
     if (r.status() != model::kNodeStatusReady && r.status() != model::kNodeStatusInit &&
         r.status() != model::kNodeStatusDown)
         return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for node", r.status()));
-    if (const auto heartbeats = current_heartbeats(); heartbeats && r.has_report())
-        heartbeats->record(node->id(), r.report());
+    if (const auto heartbeats = current_heartbeats()) {
+        if (r.has_report()) heartbeats->record(node->id(), r.report());
+        heartbeats->note_last_answer(r.last_answer_age_ns());
+    }
     NodeHeartbeatResponse response;
     if (node->status() == r.status()) {  // a heartbeat: nothing to write
         fill(replica, current_heartbeats, response, r.node_id(), node->modify_index());

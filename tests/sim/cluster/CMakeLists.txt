@@ -5,6 +5,7 @@ drover_test(NAME cluster_sim LABEL sim PCH SERVER TIMEOUT 900 DEPS server-lite s
     checks_test.cpp
     clocks_test.cpp
     dependencies_test.cpp
+    elections_test.cpp
     follower_workers_test.cpp
     gang_checks.cpp
     gangs_test.cpp
