@@ -4,6 +4,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "base/log.h"
+#include "model/inventory_jobs.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/restore.pb.h"
 
@@ -43,6 +44,7 @@ void RestoreReporter::send(uint64_t restore_index) {
     }
     const auto described =
         registry_.describe(full ? AllocRegistry::Scope::All : AllocRegistry::Scope::Kept, inventory);
+    model::extract_inventory_jobs(request);
     std::string summary;
     for (const auto& held : inventory.allocs())
         summary += held.alloc().id() + (held.sticky_data() ? "+" : "-");

@@ -3,6 +3,7 @@
 
 #include "base/files.h"
 #include "model/feature_level.h"
+#include "server-lite/backup/run_numbers.h"
 #include "server-lite/backup/save_restore.h"
 #include "server-lite/core.h"
 #include "server-lite/leader/leader.h"
@@ -222,7 +223,10 @@ void Servers::set_workers(size_t which, int count, const std::vector<std::string
     DROVER_ASSERT(configured.has_value());
 }
 
-Status Servers::restore(const State& saved) {
+Status Servers::restore(State saved, int64_t age_ns) {
+    const auto current = state();
+    if (!current) return no_leader_error();
+    saved.last_run_number = last_run_number_to_restore(*current, saved, age_ns);
     std::vector<std::string> records;
     DROVER_CHECK(write_state(saved, [&](std::string_view record) -> Status {
         records.emplace_back(record);

@@ -48,7 +48,7 @@ class Servers final : public ports::ClusterPort {
 
     // Restores a snapshot of `saved` as `operator snapshot restore` does, but without its file and root keys.
     // Advances simulated time. After an error, the restore may or may not take effect.
-    Status restore(const State& saved);
+    Status restore(State saved, int64_t age_ns = 0);
 
     bool leads(size_t which) const;
     std::vector<raft::Standing> standings() const;  // running servers only

@@ -34,7 +34,6 @@ model::HeldAllocation describe_held(model::Allocation alloc, const std::string& 
         held.set_sticky_data(!model::client_terminal(alloc) ||
                              (dir && disk_has_data(*dir, disk_parts(tasks))));
     }
-    alloc.clear_job();
     alloc.clear_handover();
     alloc.clear_previous_disk();
     *held.mutable_alloc() = std::move(alloc);
@@ -132,7 +131,8 @@ Status AllocRegistry::describe(Scope scope, model::NodeInventory& out) const {
     for (auto& one : pending) {
         if (one.wait_for(kRunnerResponseTimeout) != std::future_status::ready)
             return Error(Code::DeadlineExceeded, "an allocation did not report its status");
-        *out.add_allocs() = describe_held(one.get(), deps_.client.alloc_dir());
+        auto& held = *out.add_allocs() = describe_held(one.get(), deps_.client.alloc_dir());
+        if (scope == Scope::Kept) held.mutable_alloc()->clear_job();  // the servers compare it only once
     }
     return {};
 }

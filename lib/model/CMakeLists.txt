@@ -23,6 +23,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     implied.cpp
     integration_env.cpp
     interruption.cpp
+    inventory_jobs.cpp
     isolation.cpp
     job_compare.cpp
     json/decode.cpp

@@ -6,6 +6,7 @@ drover_server_module(LIBS PkgConfig::ARCHIVE ZLIB::ZLIB
     key_bundle.cpp
     offline.cpp
     preview.cpp
+    run_numbers.cpp
     save_restore.cpp
     schedule.cpp
     transfers.cpp

@@ -9,6 +9,7 @@
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/key_bundle.h"
 #include "server-lite/backup/preview.h"
+#include "server-lite/backup/run_numbers.h"
 #include "server-lite/ca/stored_ca.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/keyring/key_exchange.h"
@@ -112,7 +113,7 @@ std::vector<std::string> carry_over_enrollment(const State& current, State& save
 struct RestorePlan {
     std::vector<std::string> key_ids;  // the root keys that were found
     std::vector<std::string> extra_records;
-    State saved;
+    State saved;  // with the run number to restore
 };
 
 // Checks that the snapshot can be restored, without changing the cluster. Collects its root keys in `keys`.
@@ -120,7 +121,7 @@ Result<RestorePlan> check_restorable(const RestoreTarget& target, int fd,
                                      const cluster::RestoreRequest& request, Keyring& keys) {
     StateReader reader;
     cmd::KeyBundle bundle;
-    DROVER_CHECK(read_archive(fd, "the snapshot", reader, &bundle));
+    DROVER_TRY(const auto meta, read_archive(fd, "the snapshot", reader, &bundle));
     auto saved = reader.take();
     if (const auto ca = saved.cluster_ca.get(""); ca && ca->authorities().empty())
         return Error(Code::InvalidArgument, "the snapshot is damaged: its cluster CA has no certificate");
@@ -159,11 +160,13 @@ Result<RestorePlan> check_restorable(const RestoreTarget& target, int fd,
         log::warn("server.backup", "restoring a snapshot by force", {{"error", problem}});
     }
     std::erase_if(ids, [&](const std::string& id) { return !keys.has(id); });
+    saved.last_run_number = last_run_number_to_restore(*target.replica.store.snapshot(), saved,
+                                                       target.replica.runtime.unix_now() - meta.created());
     return RestorePlan{std::move(ids), std::move(extra_records), std::move(saved)};
 }
 
-Result<uint64_t> replicate_snapshot(Replica& replica, int fd, const std::vector<std::string>& extra_records,
-                                    uint64_t term, uint64_t min_index, const std::string& request_id) {
+Result<uint64_t> replicate_snapshot(Replica& replica, int fd, const RestorePlan& plan, uint64_t term,
+                                    uint64_t min_index, const std::string& request_id) {
     if (::lseek(fd, 0, SEEK_SET) != 0) return Error::from_errno("read the snapshot again");
     const auto id = replica.runtime.new_uuid();
     uint64_t before = 0;
@@ -195,8 +198,17 @@ Result<uint64_t> replicate_snapshot(Replica& replica, int fd, const std::vector<
         bytes += record.size();
         return bytes < kRestoreEntryBytes ? Status() : flush();
     };
-    DROVER_TRY(const auto meta, read_archive(fd, "the snapshot", add));
-    for (const auto& record : extra_records) DROVER_CHECK(add(record));
+    bool is_head = true;
+    const auto add_saved = [&](std::string_view record) -> Status {
+        cmd::SnapshotRecord first;
+        if (!std::exchange(is_head, false) || !first.ParseFromString(std::string(record)) ||
+            !first.has_head())
+            return add(record);
+        first.mutable_head()->set_last_run_number(plan.saved.last_run_number);
+        return add(first.SerializeAsString());
+    };
+    DROVER_TRY(const auto meta, read_archive(fd, "the snapshot", add_saved));
+    for (const auto& record : plan.extra_records) DROVER_CHECK(add(record));
     DROVER_CHECK(flush());
     auto last = step(cmd::Restore::END);
     last.set_request_id(request_id);
@@ -239,8 +251,8 @@ Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
     const auto before = target.replica.store.snapshot();
     const bool reconciles = state::feature_level(*before) >= kRestoreProtocolLevel && !plan.saved.on_hold();
     const uint64_t min_index = reconciles ? restore_min_index(target.replica.runtime.unix_now()) : 0;
-    DROVER_TRY(const auto index, replicate_snapshot(target.replica, fd, plan.extra_records, target.term,
-                                                    min_index, request.write().request_id()));
+    DROVER_TRY(const auto index, replicate_snapshot(target.replica, fd, plan, target.term, min_index,
+                                                    request.write().request_id()));
     // Store the root keys again. The old state stayed live while the snapshot was replicated, and may have
     // removed one of them.
     const auto restored = target.replica.store.snapshot();

@@ -46,6 +46,7 @@ drover_server_module(
     node/node_endpoint.cpp
     node/node_eval_endpoint.cpp
     node/node_identity_endpoint.cpp
+    node/placement_proofs.cpp
     node/pool_endpoint.cpp
     node/prefetch_endpoint.cpp
     operator/accounting_endpoint.cpp
@@ -53,6 +54,7 @@ drover_server_module(
     operator/cluster_endpoint.cpp
     operator/event_endpoint.cpp
     operator/federation_endpoint.cpp
+    operator/inventory_versions.cpp
     operator/keyring_endpoint.cpp
     operator/migration_endpoint.cpp
     operator/namespace_admission.cpp

@@ -4,6 +4,7 @@
 #include "server-lite/endpoints/health/problem_metrics.h"
 #include "server-lite/endpoints/health/server_reporter.h"
 #include "server-lite/endpoints/job/run_environment.h"
+#include "server-lite/endpoints/node/placement_proofs.h"
 #include "server-lite/rpc/endpoints.h"
 
 namespace drover::server {
@@ -12,7 +13,7 @@ namespace drover::server {
 void register_accounting_endpoints(Endpoints&);
 void register_acl_endpoints(Endpoints&);
 void register_admission_endpoints(Endpoints&);
-void register_alloc_endpoints(Endpoints&);
+void register_alloc_endpoints(Endpoints&, const PlacementProofs&);
 void register_capabilities_endpoints(Endpoints&);
 void register_children_endpoints(Endpoints&);
 void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&,
@@ -39,7 +40,8 @@ void register_login_endpoints(Endpoints&, Keyring&, IdentityProviders&, const Du
                               const DutyRef<Signer>&);
 void register_migration_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
 void register_namespace_endpoints(Endpoints&, const Membership&);
-void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&, const DutyRef<RestoreWatcher>&);
+void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&, const DutyRef<RestoreWatcher>&,
+                             const PlacementProofs&);
 void register_node_eval_endpoints(Endpoints&);
 void register_prefetch_endpoints(Endpoints&);
 void register_node_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
@@ -49,7 +51,7 @@ void register_pool_endpoints(Endpoints&);
 void register_queue_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_replication_endpoints(Endpoints&);
 void register_restart_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
-void register_restore_endpoints(Endpoints&);
+void register_restore_endpoints(Endpoints&, const PlacementProofs&);
 void register_run_endpoints(Endpoints&);
 void register_scaling_endpoints(Endpoints&);
 void register_search_endpoints(Endpoints&);
@@ -62,10 +64,11 @@ void register_worker_endpoints(Endpoints&, WorkerPool&, const DutyRef<RemoteWork
 
 void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     const auto duty = [&](auto member) { return duty_of(deps.leader, member); };
+    const auto& proofs = e.own<PlacementProofs>(deps.keyring, e.resolver().enabled());
     register_accounting_endpoints(e);
     register_acl_endpoints(e);
     register_admission_endpoints(e);
-    register_alloc_endpoints(e);
+    register_alloc_endpoints(e, proofs);
     register_capabilities_endpoints(e);
     register_children_endpoints(e);
     register_csi_controller_endpoints(e, duty(&Leader::csi_calls));
@@ -91,7 +94,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_login_endpoints(e, deps.keyring, deps.providers, duty(&Leader::keys), duty(&Leader::signer));
     register_migration_endpoints(e, duty(&Leader::heartbeats));
     register_namespace_endpoints(e, deps.membership);
-    register_node_endpoints(e, duty(&Leader::heartbeats), duty(&Leader::restores));
+    register_node_endpoints(e, duty(&Leader::heartbeats), duty(&Leader::restores), proofs);
     register_node_eval_endpoints(e);
     register_prefetch_endpoints(e);
     register_node_identity_endpoints(e, duty(&Leader::signer));
@@ -100,7 +103,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_queue_endpoints(e, duty(&Leader::evaluations));
     register_replication_endpoints(e);
     register_restart_endpoints(e, duty(&Leader::restarts));
-    register_restore_endpoints(e);
+    register_restore_endpoints(e, proofs);
     register_run_endpoints(e);
     register_run_environment_endpoint(e, deps.keyring);
     register_scaling_endpoints(e);

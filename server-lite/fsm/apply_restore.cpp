@@ -20,13 +20,6 @@ namespace {
 constexpr int64_t kAdoptionWindowNs = 24 * kHour;
 constexpr size_t kKeptPerNodeMax = 1000;
 
-// Returns true if the previous state has seen everything that happened after the snapshot.
-bool continues_snapshot(const State& previous, const State& restored, uint64_t snapshot_index) {
-    if (previous.cluster_id != restored.cluster_id || previous.index < snapshot_index) return false;
-    const auto& last = previous.last_restore;
-    return !last || snapshot_index <= last->lost_after() || snapshot_index >= last->lost_before();
-}
-
 model::HeldAllocation as_held(const AllocRecord& record) {
     model::HeldAllocation held;
     *held.mutable_alloc() = record.alloc.whole();
@@ -238,6 +231,12 @@ void evaluate_all_jobs(StateWriter& w) {
 }
 
 }  // namespace
+
+bool continues_snapshot(const State& previous, const State& restored, uint64_t snapshot_index) {
+    if (previous.cluster_id != restored.cluster_id || previous.index < snapshot_index) return false;
+    const auto& last = previous.last_restore;
+    return !last || snapshot_index <= last->lost_after() || snapshot_index >= last->lost_before();
+}
 
 void reconcile_restored(State& restored, const State& previous, uint64_t snapshot_index, int64_t time) {
     const bool complete = continues_snapshot(previous, restored, snapshot_index);

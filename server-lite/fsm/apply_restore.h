@@ -8,6 +8,8 @@
 
 namespace drover::server {
 
+// Returns true if the previous state has seen everything that happened after the snapshot.
+bool continues_snapshot(const State& previous, const State& restored, uint64_t snapshot_index);
 // `restored` must have its new index already. `snapshot_index` is the index at which it was saved.
 void reconcile_restored(State& restored, const State& previous, uint64_t snapshot_index, int64_t time);
 

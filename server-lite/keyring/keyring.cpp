@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "crypto/digest.h"
 #include "model/json/json.h"
 #include "proto/cluster/root_keys.pb.h"
 #include "proto/raft/variable.pb.h"
@@ -272,6 +273,11 @@ Result<std::string> Keyring::decrypt(const std::string& id, std::string_view cip
                                      std::string_view aad) const {
     DROVER_TRY(auto key, find(id));
     return crypto::decrypt(*key, ciphertext, aad);
+}
+
+Result<std::string> Keyring::hmac(const std::string& id, std::string_view message) const {
+    DROVER_TRY(auto key, find(id));
+    return crypto::hmac_sha256(key->bytes(), message);
 }
 
 }  // namespace drover::server

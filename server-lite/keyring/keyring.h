@@ -67,6 +67,7 @@ class Keyring {
     Result<std::string> encrypt(const std::string& id, std::string_view plain, std::string_view aad) const;
     Result<std::string> decrypt(const std::string& id, std::string_view ciphertext,
                                 std::string_view aad) const;
+    Result<std::string> hmac(const std::string& id, std::string_view message) const;  // fails likewise
 
  private:
     struct Entry {

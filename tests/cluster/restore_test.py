@@ -86,6 +86,10 @@ class RestoreCase(unittest.TestCase):
         wait_for("the in-place update", lambda: self.server.allocs("inplace")[0]["JobVersion"] == 1)
         self.untouched = {name: self.process(name, 1) for name in ("moved", "inplace")}
 
+    def new_run_number(self) -> int:
+        self.submit("numbered", "true", kind="batch")
+        return int(self.server.get("/v1/run/numbered")["Number"])
+
     def lose_servers(self) -> str:
         token = self.cluster.erase_servers()
         if self.etcd:
@@ -141,10 +145,14 @@ class RestoreCase(unittest.TestCase):
 
     def check_lost_servers(self) -> None:
         self.save_and_change()
+        self.service("moved", 1, ShutdownDelay=1)
+        wait_for("the in-place update", lambda: 1 in [one["JobVersion"] for one in self.server.allocs("moved")])
+        lost_number = self.new_run_number()
         missing = self.cluster.clients[1]
         missing.kill9()
         self.restore_on_new_server(self.lose_servers())
         self.check_services()
+        self.assertGreater(self.new_run_number(), lost_number)
         self.assertIn(("node-missing", missing.name), self.problems())
         self.assertRegex(self.server.cli("operator", "snapshot", "status").stdout,
                          f"Missing nodes\n.*\n.*{missing.name}(?s:.*)drover cluster join")

@@ -73,7 +73,7 @@ void alloc_stop(Replica& replica, const cluster::AllocStopRequest& r,
 
 }  // namespace
 
-void register_alloc_endpoints(Endpoints& e) {
+void register_alloc_endpoints(Endpoints& e, const PlacementProofs& proofs) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
@@ -102,7 +102,7 @@ void register_alloc_endpoints(Endpoints& e) {
             for (const auto& id : r.alloc_ids()) keys.push_back(watch::row<Allocs>(id));
             return keys;
         },
-        [&resolver, &replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&resolver, &replica, &proofs](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto caller, resolver.resolve(s, r.query().auth_token()));
             const auto askers = s.nodes.in(Nodes::BySecret, r.query().auth_token());
             const std::string asker = askers.empty() ? "" : askers[0]->id();
@@ -117,7 +117,7 @@ void register_alloc_endpoints(Endpoints& e) {
                     // A node waits on the index of a predecessor or successor without reading it.
                     index = std::max(index, record->brief.modify_index);
                     if (record->brief.node_id != asker && !caller->rights.management()) continue;
-                    const auto alloc = client_alloc(s, *record, asker, replica.runtime.unix_now());
+                    const auto alloc = client_alloc(s, *record, asker, proofs, replica.runtime.unix_now());
                     out.add_allocs()->ParseFromString(alloc);
                     bytes += alloc.size();
                 }

@@ -18,12 +18,14 @@ const std::string& job_bytes(const JobPtr& job) {
 }  // namespace
 
 std::string client_alloc(const State& state, const AllocRecord& record, std::string_view caller_node_id,
-                         int64_t now) {
+                         const PlacementProofs& proofs, int64_t now) {
     using model::Allocation;
     auto bytes = record.alloc.bytes_without(kAllocMetrics);  // clients do not use placement metrics
     if (!record.job) return bytes;
     model::add_wire_text(bytes, Allocation::kJobFieldNumber, job_bytes(record.job));
     if (record.brief.node_id != caller_node_id) return bytes;
+    if (const auto proof = proofs.issue(state, record); !proof.empty())
+        model::add_wire_text(bytes, Allocation::kPlacementProofFieldNumber, proof);
     const auto handover = handover_of(state, record, now);
     if (const auto text = handover.SerializeAsString(); !text.empty())
         model::add_wire_text(bytes, Allocation::kHandoverFieldNumber, text);

@@ -310,7 +310,7 @@ void node_deregister(Replica& replica, const cluster::NodeDeregisterRequest& r,
 // Only the leader sends allocations along. Another server may be a moment ahead of it, and the leader would
 // drop what the client then reports of an allocation that it does not know yet.
 void list_client_allocs(const cluster::NodeClientAllocsRequest& r, const State& state, bool leads,
-                        int64_t now, cluster::NodeClientAllocsResponse& out) {
+                        const PlacementProofs& proofs, int64_t now, cluster::NodeClientAllocsResponse& out) {
     const auto add = [&](const AllocPtr& record) {
         (*out.mutable_allocs())[Allocs::key(*record)] = record->brief.alloc_modify_index;
     };
@@ -323,7 +323,7 @@ void list_client_allocs(const cluster::NodeClientAllocsRequest& r, const State& 
         const auto record = state.alloc(id);
         record ? add(record) : out.add_removed(id);
         if (leads && record && bytes <= kClientAllocsBytes)
-            bytes += (*out.add_changed() = client_alloc(state, *record, r.node_id(), now)).size();
+            bytes += (*out.add_changed() = client_alloc(state, *record, r.node_id(), proofs, now)).size();
     }
 }
 
@@ -402,7 +402,7 @@ Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFi
 }  // namespace
 
 void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_heartbeats,
-                             const DutyRef<RestoreWatcher>& current_restores) {
+                             const DutyRef<RestoreWatcher>& current_restores, const PlacementProofs& proofs) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
@@ -430,7 +430,7 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
     e.read<NodeClientAllocsRequest, NodeClientAllocsResponse>(
         {"Node.GetClientAllocs", RunOn::WritePool},
         [](const auto& r) { return Keys{watch::client(r.node_id())}; },
-        [current_restores, &replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [current_restores, &replica, &proofs](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto node = s.node(r.node_id());
             if (!node)
                 return make_error(Code::NotFound,
@@ -448,7 +448,7 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
                              "the servers' state was rolled back, and is being reconciled");
             const uint64_t index = std::max({s.usage_of(r.node_id()).placed_index, node->create_index(),
                                              s.table(TableId::Volumes), s.table(TableId::Prefetches)});
-            list_client_allocs(r, s, restores != nullptr, replica.runtime.unix_now(), out);
+            list_client_allocs(r, s, restores != nullptr, proofs, replica.runtime.unix_now(), out);
             list_prefetches(s, r.node_id(), *out.mutable_prefetches());
             s.volumes.each_in(Volumes::ByNode, r.node_id(), [&](const RowPtr<Volumes>& volume) {
                 if (model::awaits_node(*volume)) out.set_volumes_wait(true);

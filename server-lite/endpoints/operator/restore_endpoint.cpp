@@ -4,6 +4,7 @@
 #include "proto/cluster/restore.pb.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/operator/inventory_versions.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
@@ -44,19 +45,20 @@ void finish_restore_wait(Replica& replica, const cluster::RestoreFinishRequest& 
     replica.propose(std::move(command), reply_with_index(std::move(done)));
 }
 
-void report_inventory(Replica& replica, const cluster::InventoryRequest& request,
-                      Reply<cluster::WriteMeta> done) {
+void report_inventory(Replica& replica, const PlacementProofs& proofs,
+                      const cluster::InventoryRequest& request, Reply<cluster::WriteMeta> done) {
     const auto& inventory = request.inventory();
-    if (auto node = authenticate_node(*replica.store.snapshot(), inventory.node_id(), request.secret_id());
-        !node)
-        return done(std::move(node).error());
+    const auto state = replica.store.snapshot();
+    auto node = authenticate_node(*state, inventory.node_id(), request.secret_id());
+    if (!node) return done(std::move(node).error());
     if (inventory.ByteSizeLong() > kInventoryBytesMax)
         return done(
             make_error(Code::InvalidArgument,
                        "the inventory has {} bytes, and the limit is {}: lower the client's gc_max_allocs",
                        inventory.ByteSizeLong(), kInventoryBytesMax));
     cmd::Command command;
-    auto& allocs = *(*command.mutable_node_inventory() = inventory).mutable_allocs();
+    *command.mutable_node_inventory() = resolve_job_versions(*state, **node, proofs, request);
+    auto& allocs = *command.mutable_node_inventory()->mutable_allocs();
     const auto malformed = [](const model::HeldAllocation& held) {
         const auto& alloc = held.alloc();
         return !is_uuid(alloc.id()) ||
@@ -69,13 +71,13 @@ void report_inventory(Replica& replica, const cluster::InventoryRequest& request
 
 }  // namespace
 
-void register_restore_endpoints(Endpoints& e) {
+void register_restore_endpoints(Endpoints& e, const PlacementProofs& proofs) {
     e.handle<cluster::ListRequest, cluster::RestoreStatus>({"Restores.Status", RunOn::ReadPool},
                                                            bind_handler(restore_status, e.replica()));
     e.write<cluster::RestoreFinishRequest, cluster::WriteMeta>(
         "Restores.Finish", bind_handler(finish_restore_wait, e.replica()));
-    e.write<cluster::InventoryRequest, cluster::WriteMeta>("Restores.Report",
-                                                           bind_handler(report_inventory, e.replica()));
+    e.write<cluster::InventoryRequest, cluster::WriteMeta>(
+        "Restores.Report", bind_handler(report_inventory, e.replica(), proofs));
 }
 
 }  // namespace drover::server

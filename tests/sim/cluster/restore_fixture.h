@@ -3,6 +3,7 @@
 // state of the servers that it then loses.
 #pragma once
 #include "base/log.h"
+#include "model/inventory_jobs.h"
 #include "model/service_lookup.h"
 #include "model/status.h"
 #include "proto/cluster/restore.pb.h"
@@ -102,6 +103,9 @@ class RestoreRules : public ::testing::Test {
     }
     void come_back(const model::Node& node) {
         connect(node);
+        send<cluster::WriteMeta>("Restores.Report", inventory_of(node));
+    }
+    cluster::InventoryRequest inventory_of(const model::Node& node) const {
         cluster::InventoryRequest request;
         request.set_secret_id(node.secret_id());
         auto& inventory = *request.mutable_inventory();
@@ -112,11 +116,13 @@ class RestoreRules : public ::testing::Test {
         for (const auto& record : lost_->node_allocs(node.id())) {
             auto& held = *inventory.add_allocs();
             *held.mutable_alloc() = record->alloc.whole();
+            *held.mutable_alloc()->mutable_job() = *record->job;
             held.set_job_modify_index(record->job->job_modify_index());
             held.set_job_submit_time(record->job->submit_time());
             held.set_sticky_data(record->job->task_groups(0).ephemeral_disk().sticky());
         }
-        send<cluster::WriteMeta>("Restores.Report", request);
+        model::extract_inventory_jobs(request);
+        return request;
     }
 
     // Registers a service for each of the node's running allocations. Its address is the node's name.

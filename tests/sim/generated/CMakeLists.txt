@@ -10,6 +10,7 @@ drover_test(NAME cluster_sim_generated LABEL sim PCH SERVER TIMEOUT 900
     generator.cpp
     job_file.cpp
     ledger.cpp
+    lost_servers.cpp
     observer.cpp
     runner.cpp
     scenario.cpp

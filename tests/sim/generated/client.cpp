@@ -3,6 +3,7 @@
 
 #include "agent/alloc/diff.h"
 #include "base/strings.h"
+#include "model/inventory_jobs.h"
 #include "model/node_instance.h"
 #include "model/template_restart.h"
 #include "proto/cluster/cluster.pb.h"
@@ -218,7 +219,9 @@ void Client::heartbeat() {
     request.set_node_id(node_.id());
     request.set_secret_id(node_.secret_id());
     request.set_status(std::string(model::kNodeStatusReady));
+    if (memory_.answered_at != 0) request.set_last_answer_age_ns(world.mono_now() - memory_.answered_at);
     const auto answered = [this](const cluster::NodeHeartbeatResponse& response) {
+        memory_.answered_at = world.mono_now();
         memory_.response_due = world.mono_now() + response.heartbeat_ttl_ns();
         after(response.heartbeat_ttl_ns(), [this] { heartbeat(); });
         if (!std::exchange(memory_.polling, true)) poll(0);
@@ -287,9 +290,9 @@ void Client::send_inventory(uint64_t restore_index) {
         held.set_job_modify_index(alloc.job().job_modify_index());
         held.set_job_submit_time(alloc.job().submit_time());
         runner->write_status(alloc);
-        alloc.clear_job();
         alloc.clear_handover();
     }
+    model::extract_inventory_jobs(request);
     call<cluster::WriteMeta>(
         "Restores.Report", request, [this](const auto&) { poll(0); }, [this] { poll(0); });
 }

@@ -134,7 +134,7 @@ class Client {
         std::set<std::string> restarts_due;
         std::map<std::string, model::Allocation> unsent;
         bool polling = false, contacted = false, sending = false, updating = false;
-        int64_t response_due = 0;
+        int64_t response_due = 0, answered_at = 0;
     };
     Servers& servers_;
     model::Node node_;

@@ -2,6 +2,7 @@
 #include "tests/sim/generated/cluster.h"
 
 #include "model/feature_level.h"
+#include "model/node_instance.h"
 #include "proto/cluster/namespaces.pb.h"
 #include "proto/cluster/volumes.pb.h"
 #include "server-lite/testing/testing.h"
@@ -51,6 +52,7 @@ void Cluster::add_client(const Step& settings) {
     memory.set_unit("MiB");
     node.mutable_node_resources()->mutable_devices(0)->mutable_sharing()->set_memory_mb(memory.int_());
     node.mutable_attributes()->insert({{"drover.feature_level", std::to_string(model::kFeatureLevel)},
+                                       {model::kNodeInstanceAttribute, node.name()},
                                        {"os.signals", "SIGUSR1"},
                                        {"plugins.host_volume.mkdir.version", "1"}});
     cluster::VolumeWriteRequest request;

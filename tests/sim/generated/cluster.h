@@ -23,6 +23,7 @@ class Observer {
     };
     void observe_allocs(const State& state);
     void check_problem_index();
+    void check_run_numbers(const model::Job& job);
     void observe_run(const State& state, const model::Job& job);
     void check_index(const model::Job& job, const model::RunIndex& range, const std::string& slot);
     void check_priority(const State& state, const AllocRecord& placed);
@@ -31,6 +32,7 @@ class Observer {
     StatePtr last_;
     std::map<const StateStore*, JobProblemIndex> problems_;
     int64_t problems_checked_ = 0;
+    std::map<uint64_t, std::string> numbered_runs_;
     std::map<std::string, Seen> outcomes_;            // by job or slot
     std::map<std::string, int64_t> forgotten_since_;  // runs that wait although nothing is scheduled
 };
@@ -72,6 +74,7 @@ class User {
     bool change_servers(const Step& step);
     bool submit(const model::Job& job);
     bool restore();
+    bool lose_servers();  // and restores the snapshot on a new one
     void allow_update(const model::Job& before, const model::Job& after);
     void release_unreachable(const std::function<bool(const Attempt&)>& matches);
     uint64_t next_index() const { return cluster_.state()->index + 1; }
@@ -79,6 +82,7 @@ class User {
     Cluster& cluster_;
     Ledger& ledger_;
     StatePtr snapshot_;
+    int64_t snapshot_time_ = 0;
     int releases_ = 0;
 };
 

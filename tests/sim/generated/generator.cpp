@@ -110,6 +110,7 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"power-off|partition node", "wait s=40", "gc", "boot node"},
     {"snapshot", "restore"},
     {"snapshot", "wait s=60", "gc", "restore"},
+    {"snapshot", "stop-alloc job", "edit job priority=60 tasks?", "lose-servers"},
     {"kill-leader", "revive-servers"},
 };
 

@@ -72,6 +72,7 @@ void Observer::observe() {
     std::erase_if(forgotten_since_, [&](const auto& one) { return !state->job("default", one.first); });
     state->jobs.each([&](std::string_view key, const JobPtr& job) {
         cluster_.ledger.intents[job->id()];
+        if (job->run_number() != 0) check_run_numbers(*job);
         check_deployment(cluster_.ledger, *state, *job);
         check_waiting_service(cluster_.ledger, *state, *job);
         if (is_run(*job) && (nodes_changed || forgotten_since_.contains(job->id()) ||

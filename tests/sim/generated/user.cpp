@@ -369,6 +369,8 @@ bool User::change_node(const Step& step) {
 bool User::change_servers(const Step& step) {
     auto& servers = *cluster_.servers;
     if (step.verb == "gc") return cluster_.call("Cluster.GarbageCollect", cluster::StatusRequest());
+    if (step.verb == "lose-servers") return snapshot_ && servers.size() == 1 && lose_servers();
+    if (step.verb == "snapshot") snapshot_time_ = cluster_.world.unix_now();
     if (step.verb == "snapshot") return (snapshot_ = servers.state()) != nullptr;
     if (step.verb == "restore") return snapshot_ && restore();
     const bool all_up = servers.standings().size() == servers.size();
@@ -405,7 +407,7 @@ bool User::restore() {
             if (attempt.job_id == id && attempt.reported_at == 0 && !snapshot_->alloc(alloc_id))
                 attempt.abandoned = attempt.released = attempt.repeat_allowed = true;
     }
-    if (!cluster_.servers->restore(*snapshot_)) return false;
+    if (!cluster_.servers->restore(*snapshot_, cluster_.world.unix_now() - snapshot_time_)) return false;
     check_restored_services(ledger_, *before, *snapshot_, *cluster_.state());
     return true;
 }

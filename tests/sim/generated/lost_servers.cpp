@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// Loses the only server, restores the snapshot on a new one, and checks what must outlast that.
+#include "server-lite/state/run_results.h"
+#include "tests/sim/generated/cluster.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+// Returns true if the snapshot lacks the running allocation, but wants its tasks on its node.
+bool snapshot_wants(const State& saved, const AllocRecord& record) {
+    const auto job = saved.job("default", record.brief.job_id);
+    if (!job || job->stop() || record.brief.terminal() || saved.alloc(record.brief.id) ||
+        record.alloc->deployment_status().canary())
+        return false;
+    const bool has_ended = model::runs_to_completion(job->type()) && job->status() == model::kJobStatusDead;
+    const auto avoids_node = [&](const model::Constraint& one) {
+        return one.operand() == "!=" && one.r_target() == record.alloc->node_name();
+    };
+    const auto &group = job->task_groups(0), &running = record.job->task_groups(0);
+    const bool gang_was_resized = !group.gang().empty() && group.count() != running.count();
+    const bool was_added = record.alloc.task_group() == group.name() &&
+                           model::alloc_index(record.alloc->name()) >= group.count();
+    return !has_ended && !gang_was_resized && !was_added && release_of(*job) == release_of(*record.job) &&
+           std::ranges::none_of(job->constraints(), avoids_node);
+}
+
+}  // namespace
+
+void Observer::check_run_numbers(const model::Job& job) {
+    const auto run = fmt::format("{} of index {}", job.id(), job.create_index());
+    const auto& first = numbered_runs_.try_emplace(job.run_number(), run).first->second;
+    cluster_.ledger.check("no run number is issued again", first == run, run + " has that of " + first);
+}
+
+bool User::lose_servers() {
+    auto& servers = *cluster_.servers;
+    const auto lost = cluster_.state();
+    std::vector<const Attempt*> wanted;
+    for (auto& [id, attempt] : ledger_.attempts) {
+        const auto record = lost->alloc(id);
+        if (record && attempt.runs("main") && !attempt.node_failed && snapshot_wants(*snapshot_, *record))
+            wanted.push_back(&attempt);
+    }
+    // Real clients refuse the servers of another cluster, which these are until the restore.
+    servers.set_refusing(0, true);
+    servers.kill(0);
+    EXPECT_TRUE(servers.revive(0));
+    EXPECT_TRUE(cluster_.world.run_until([&] { return servers.state() && stores_results(*servers.state()); },
+                                         kMinute));
+    EXPECT_TRUE(servers.restore(*snapshot_, cluster_.world.unix_now() - snapshot_time_));
+    servers.set_refusing(0, false);
+
+    // What only the lost servers knew is undone: results, holds, replacements and the order of disks.
+    for (auto& [id, intent] : ledger_.intents) {
+        for (auto* permits : {&intent.repeat, &intent.reopen, &intent.stop, &intent.discard})
+            permits->grant(cluster_.state()->restored);
+        intent.held_since.clear();
+        intent.launched_by_hand = true;
+    }
+    for (auto& [id, attempt] : ledger_.attempts)
+        attempt.abandoned = attempt.released = attempt.repeat_allowed = true;
+
+    cluster_.wait(10);
+    for (const auto* attempt : wanted)
+        ledger_.check("a restore keeps the tasks that its snapshot wants",
+                      cluster_.state()->alloc(attempt->id) || attempt->has_failed_process(),
+                      describe(*attempt));
+    return true;
+}
+
+}  // namespace drover::server::sim::generated
