@@ -16,6 +16,7 @@
 #include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/run_results.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server::detail {
 namespace {
@@ -269,6 +270,20 @@ bool failed_while_blocked(const Work& work, const AllocPtr& previous) {
            work.job->job_modify_index() <= std::max(work.eval.create_index(), previous->brief.create_index);
 }
 
+// Returns true if a user has asked an ended run to start on further nodes, and no other launch forbids that.
+bool reopens_run(Work& work) {
+    if (!is_evaluation_requested(work)) return false;
+    const auto parent = work.state.job(work.job->namespace_(), work.job->parent_id());
+    if (!parent || !parent->periodic().prohibit_overlap() || work.job->dispatched()) return true;
+    for (const auto& other : work.state.job_children(parent->namespace_(), parent->id())) {
+        if (other->id() == work.job->id() || has_ended(work.state, *other)) continue;
+        work.notes.push_back(fmt::format(
+            "The run starts on no further nodes while {:?} is active (prohibit_overlap).", other->id()));
+        return false;
+    }
+    return true;
+}
+
 // True when nothing is left to do for the group. Adds what is to be updated where it is.
 bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallback& fallback,
               const model::TaskGroup& group, const AllocSet& allocs, std::vector<AllocPtr>& in_place) {
@@ -299,7 +314,7 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
     int64_t placed = 0;
     bool unfit = false;
     const RunResults results(work.state, *work.job, work.state.summaries.get(Jobs::key(*work.job)).get());
-    const bool run_ended = has_outcome(work) && !is_evaluation_requested(work);
+    const bool run_ended = has_outcome(work) && !reopens_run(work);
     for (const auto& node : target_nodes(work, placers, rollout, fallback, group)) {
         if (served.contains(node->id()) || rollout.awaits_turn()) continue;
         const auto previous = ended[node->id()];

@@ -160,15 +160,26 @@ bool is_open_to_further_nodes(const model::Job& job) {
     return job.type() == model::kJobTypeSysBatch && is_run(job) && !job.stop();
 }
 
+bool would_overlap(const State& state, const model::Job& job) {
+    const auto parent = state.job("default", job.parent_id());
+    const auto is_active = [&](const JobPtr& other) {
+        return other->id() != job.id() && !has_ended(state, *other);
+    };
+    return parent && parent->periodic().prohibit_overlap() &&
+           std::ranges::any_of(state.job_children("default", parent->id()), is_active);
+}
+
 // Checks that an evaluation starts a sysbatch job on each node without a result, and on no other.
 void check_further_nodes(Cluster& cluster, User& user, const model::Job& job) {
     const auto results_now = [&] {
         return RunResults(*cluster.state(), job, cluster.state()->summary("default", job.id()).get());
     };
     const auto before = results_now();
+    const bool overlapped = would_overlap(*cluster.state(), job);
     cluster.ledger.note("evaluate job=" + job.id());
     if (!user.perform({"evaluate", {{"job", job.id()}}})) return;
     cluster.wait(1);
+    const bool may_start = !overlapped && !would_overlap(*cluster.state(), job);
     const auto after = results_now();
     for (const auto& group : job.task_groups())
         for (const auto& client : cluster.clients) {
@@ -178,7 +189,8 @@ void check_further_nodes(Cluster& cluster, User& user, const model::Job& job) {
             const auto detail = fmt::format("{}.{} on {}", job.id(), group.name(), node.name());
             if (!was.outcome().empty() && !is_requeued(was.outcome(), group))
                 cluster.ledger.check("an evaluation places nothing", is.attempts() == was.attempts(), detail);
-            else if (was.attempts() == 0 && group.count() > 0 && !is_excused(*cluster.state(), job) &&
+            else if (may_start && was.attempts() == 0 && group.count() > 0 &&
+                     !is_excused(*cluster.state(), job) &&
                      std::ranges::count(job.constraints(), node.name(), &model::Constraint::r_target) == 0)
                 cluster.ledger.check("an evaluation reaches further nodes", is.attempts() > 0, detail);
         }
