@@ -99,7 +99,7 @@ TEST_F(LostServers, WithAclsANodeMustProveThePlacement) {
     connect(b_);
     const auto keyring = Keyring::open("").value();
     const auto add_root_key = [&](State& state, uint64_t index) {
-        const auto key = std::make_shared<model::RootKeyMeta>();
+        auto key = std::make_shared<model::RootKeyMeta>();
         key->set_key_id(keyring->make(world_.new_uuid()).value());
         key->set_create_index(index);
         state.root_keys.put(key);
