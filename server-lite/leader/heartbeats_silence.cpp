@@ -42,7 +42,8 @@ void Heartbeats::await_restart(const model::Node& node) {
     }
     log::info("server.heartbeat", "waiting for an agent that is restarting", {{"node_id", node.id()}});
     start(node.id(), replica_.config.failover_heartbeat_ttl() + replica_.config.heartbeat_grace());
-    if (node.status() != model::kNodeStatusReady || replica_.store.snapshot()->on_hold()) return;
+    // The event only keeps the next leader from shortening the wait.
+    if (!should_report_promptly(node) || replica_.store.snapshot()->on_hold()) return;
     cmd::Command command;
     auto& status = *command.mutable_node_status();
     status.set_node_id(node.id());
