@@ -29,8 +29,11 @@ int stop_children(Invocation& in, api::Client& client, const JobName& parent, bo
         if (more) in.io.warn_line(fmt::format("Stopped {} children so far", stopped));
     }
     if (stopped == 0 && !parent_exists)
-        return fail(in, "No job or waiting children found for the ID {}. -children needs the whole ID",
-                    quoted(parent.id));
+        return fail(in,
+                    "No job or waiting children found for the ID {} in namespace {}. -children needs the "
+                    "whole ID and one namespace",
+                    quoted(parent.id),
+                    quoted(parent.namespace_name.empty() ? "default" : parent.namespace_name));
     in.io.line(fmt::format("Stopped job {} and {} waiting {}", quoted(parent.id), stopped,
                            stopped == 1 ? "child" : "children"));
     return kExitOk;

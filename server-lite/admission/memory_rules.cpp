@@ -44,9 +44,13 @@ Demand launch_demand(const State& state, const cmd::JobLaunch& launch) {
     return {keeps_up ? Growth::Version : Growth::NewWork, child.namespace_()};
 }
 
-// A stop stores another version. That is worth its memory if it ends tasks; other jobs can be purged.
+// A stop stores another version. That is worth its memory if it ends tasks or a stream of children; other
+// jobs can be purged.
 Demand stop_demand(const State& state, const cmd::JobDeregister& stop) {
     if (stop.purge() || state.job_of_live_alloc(stop.namespace_(), stop.job_id())) return {};
+    if (const auto summary = state.summary(stop.namespace_(), stop.job_id());
+        summary && summary->children().pending() + summary->children().running() > 0)
+        return {};
     return {Growth::Version, stop.namespace_()};
 }
 

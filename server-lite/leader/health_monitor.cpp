@@ -14,6 +14,9 @@
 namespace drover::server {
 namespace {
 constexpr int64_t kProbeIntervalNs = kSecond;
+// Outlasts a server's restart. No purge can lower the use of one that stays down, so it must not count for
+// ever.
+constexpr int64_t kMemoryReportValidNs = kMinute;
 // The rounds of probes for which a fault must last. It outlasts the reconnect delay after a server's restart.
 constexpr int kFaultyRoundsMax = 5;
 // The minimum `last_contact_threshold` with etcd. There, a server's last contact is the last renewal of its
@@ -34,7 +37,11 @@ struct HealthMonitor::Probes {
         std::optional<int64_t> clock = {};  // the server's wall clock minus this server's monotonic clock
     };
     std::map<std::string, Outcome> outcomes;
-    std::map<std::string, ServerMemoryUse> memory;  // the latest that each peer has reported
+    struct MemoryReport {
+        ServerMemoryUse use;
+        int64_t requested_at = 0;  // in monotonic time
+    };
+    std::map<std::string, MemoryReport> memory;  // each server's latest
 
     void cancel_probe(const std::string& id) {
         std::shared_ptr<ports::CancelToken> late;
@@ -86,7 +93,7 @@ void HealthMonitor::probe_all() {
     {
         const std::lock_guard lock(probes_->mutex);
         std::erase_if(probes_->memory, [&](const auto& known) {
-            return std::ranges::count(health.servers(), known.first, &cluster::ServerHealth::id) == 0;
+            return mono - known.second.requested_at > kMemoryReportValidNs;
         });
     }
     for (const auto& server : health.servers())
@@ -129,7 +136,7 @@ void HealthMonitor::probe(const cluster::ServerHealth& server) {
             outcome = {.broken = response.report().leader_unreachable()};
             if (response.report().time() > 0) outcome.clock = response.report().time() - sent;
             if (const auto& memory = response.report().memory(); memory.limit() > 0)
-                probes->memory[id] = {{memory.used(), memory.limit()}, name};
+                probes->memory[id] = {{{memory.used(), memory.limit()}, name}, sent};
         },
         cancel);
 }
@@ -275,13 +282,11 @@ std::map<std::string, model::ServerReport> HealthMonitor::server_reports() const
 }
 
 ServerMemoryUse HealthMonitor::fullest_server() const {
-    const MemoryUse own = replica_.options.memory.use();
-    ServerMemoryUse fullest{own, replica_.options.config->name() + "." + replica_.region};
+    ServerMemoryUse fullest{replica_.options.memory.use(),
+                            replica_.options.config->name() + "." + replica_.region};
     const std::lock_guard lock(probes_->mutex);
-    for (const auto& [id, reported] : probes_->memory) {
-        const MemoryUse use{probes_->responses.contains(id) ? reported.used : own.used, reported.limit};
-        if (use.percent() > fullest.percent()) fullest = {use, reported.server};
-    }
+    for (const auto& [id, report] : probes_->memory)
+        if (report.use.percent() > fullest.percent()) fullest = report.use;
     return fullest;
 }
 

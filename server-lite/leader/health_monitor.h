@@ -28,8 +28,7 @@ class HealthMonitor final : public Duty {
     // Returns the report of each follower that responded to its latest probe, by server ID. Its time is
     // advanced to the present.
     std::map<std::string, model::ServerReport> server_reports() const;
-    // Returns the server that uses the largest part of its memory. One that is down counts with this server's
-    // use, so that it can hold the state when it returns.
+    // Returns the server that uses the largest part of its memory, among those that have reported recently.
     ServerMemoryUse fullest_server() const;
     bool clock_in_doubt() const;  // see Term
     // Returns when this server last had a fault that can keep nodes from reaching it, in monotonic time.

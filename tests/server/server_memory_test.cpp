@@ -230,6 +230,7 @@ TEST_F(ServerMemory, WaitingChildrenArePurgedAndRunningOnesStay) {
     for (int i = 0; i < 4; ++i) ASSERT_EQ(dispatch("convert"), "");
     ASSERT_EQ(dispatch("convert/other"), "");
     percent_ = 95;
+    ASSERT_EQ(stop("convert"), "");
     ASSERT_EQ(stop("convert", true), "");
     cluster::StopChildrenRequest request;
     request.set_parent_id("convert");
