@@ -51,8 +51,9 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
     load_kept();
     deps_.tasks.reaper->start([this](const std::string& id) { return verdict(id); });
     ignored_ = retained_->load();
-    // An instance that no record knows was started by an agent whose state was lost; if the servers still want its
-    // allocation it is asked for by that id, not started twice. The allocation itself may be known again.
+    // An instance that no record knows was started by an agent whose state was lost; if the servers still
+    // want its allocation it is asked for by that id, not started twice. The allocation itself may be known
+    // again.
     orphans_ = find_instances(task_state_dir(deps_.client));
     for (const auto& [id, one] : stored)
         if (const auto found = orphans_.find(id); found != orphans_.end())
@@ -73,7 +74,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         if (entry.terminal && one.alloc->acknowledged()) ended_.emplace(entry.terminal_at_ns, id);
         entry.mounts_for_others = model::runs_csi_node_plugin(alloc->job(), alloc->task_group());
         if (!entry.terminal) gate_.add_started(*alloc);
-        entry.sticky = has_sticky_disk(*alloc);
+        entry.sticky = may_hand_over_disk(*alloc);
         entry.batch = model::runs_to_completion(alloc->job().type());
         entry.namespace_name = alloc->namespace_();
         entry.runner = make(std::move(alloc));
@@ -102,7 +103,8 @@ void AllocRegistry::end_hold() {
 bool AllocRegistry::has_unfinished() const {
     Lock lock(mutex_);
     return (!contacted_ && !orphans_.empty()) ||
-           std::any_of(entries_.begin(), entries_.end(), [](const auto& entry) { return !entry.second.terminal; });
+           std::any_of(entries_.begin(), entries_.end(),
+                       [](const auto& entry) { return !entry.second.terminal; });
 }
 
 std::vector<std::string> AllocRegistry::wanted(const std::map<std::string, uint64_t>& list) const {
@@ -166,8 +168,8 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
 // With the mutex held.
 void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     const std::string id = alloc.id();
-    // What was stopped while our state was lost may run still, also when the servers took it for lost with this node:
-    // it is adopted, and then ended.
+    // What was stopped while our state was lost may run still, also when the servers took it for lost with
+    // this node: it is adopted, and then ended.
     const bool ended = model::client_terminal(alloc) && alloc.client_status() != model::kAllocClientLost;
     const bool may_run = orphans_.contains(id) && !ended;
     if (model::terminal(alloc) && !may_run &&
@@ -201,7 +203,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
         orphans_.erase(found);
     }
     entry.mounts_for_others = model::runs_csi_node_plugin(alloc.job(), alloc.task_group());
-    entry.sticky = has_sticky_disk(alloc);
+    entry.sticky = may_hand_over_disk(alloc);
     entry.batch = model::runs_to_completion(alloc.job().type());
     entry.namespace_name = alloc.namespace_();
     route_docker_tasks(deps_.client, alloc);

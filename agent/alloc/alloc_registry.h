@@ -39,7 +39,8 @@ CollectRules collect_rules(const agentconfig::Client& client);
 
 class AllocRegistry {
  public:
-    using Report = std::function<void(std::unique_ptr<model::Allocation>)>;  // takes what the servers should hear
+    using Report =
+        std::function<void(std::unique_ptr<model::Allocation>)>;  // takes what the servers should hear
     AllocRegistry(const AllocRunner::Deps& deps, CollectRules rules, Report report);
     ~AllocRegistry();
 
@@ -88,15 +89,15 @@ class AllocRegistry {
     using Urgency = alloc_event::NodeShutdown::Urgency;
     struct Entry {
         std::shared_ptr<AllocRunner> runner;
-        uint64_t index = 0;     // AllocModifyIndex
+        uint64_t index = 0;  // AllocModifyIndex
         AllocRunner::Orphans orphans;
         bool stopping = false;  // the servers want it to end
         bool terminal = false;
         int64_t terminal_at_ns = 0;
         int64_t terminal_mono_ns = 0;  // the same moment, unaffected by later clock steps
-        bool collect = false;  // asked for before the servers knew of its end
+        bool collect = false;          // asked for before the servers knew of its end
         bool destroying = false;
-        bool sticky = false;             // it has a sticky disk
+        bool sticky = false;             // a replacement may need its disk
         bool mounts_for_others = false;  // it runs a storage plugin
         bool batch = false;              // or sysbatch
         std::string namespace_name;
@@ -137,8 +138,8 @@ class AllocRegistry {
     mutable std::mutex mutex_;
     std::map<std::string, Entry> entries_;
     // Kept beside the entries, since each end of each allocation asks.
-    // What may be collected, the oldest first: terminal, and the servers know. Without its record the next agent would
-    // run one of which they do not know again.
+    // What may be collected, the oldest first: terminal, and the servers know. Without its record the next
+    // agent would run one of which they do not know again.
     std::set<std::pair<int64_t, std::string>> ended_;
     StartGate gate_;
     size_t destroying_ = 0;
@@ -148,8 +149,9 @@ class AllocRegistry {
     std::map<std::string, int64_t> kept_;  // allocations that a restore removed, with the seconds since then
     int64_t kept_aged_at_ns_ = 0;
     std::atomic<bool> has_kept_ = false;
-    bool accepts_lower_indexes_ = true;    // for the first list after a start or a restore
-    std::atomic<bool> relieving_ = false;  // one is collected because the disk is full; then it is looked at again
+    bool accepts_lower_indexes_ = true;  // for the first list after a start or a restore
+    std::atomic<bool> relieving_ =
+        false;  // one is collected because the disk is full; then it is looked at again
     // The node may go back to Nomad, so all allocations are kept, even those that the servers do not list.
     bool on_hold_ = false;
     bool contacted_ = false;

@@ -38,7 +38,7 @@ AllocRunner::AllocRunner(const Deps& deps, std::shared_ptr<const model::Allocati
       dir_(deps_.client.alloc_dir(), id_, deps_.client.alloc_mounts_dir()),
       machine_(spec()),
       timer_(strand_),
-      keeps_disk_(has_sticky_disk(*alloc_)) {}
+      keeps_disk_(may_hand_over_disk(*alloc_)) {}
 
 AllocRunner::~AllocRunner() = default;
 

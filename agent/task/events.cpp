@@ -279,6 +279,12 @@ model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause) {
         not_restarting(now_ns, fmt::format("{}, so the group's requeue setting applies", cause)));
 }
 
+model::TaskEvent ended_by_shutdown(int64_t now_ns) {
+    auto event = not_requeued(now_ns, "The node's shutdown interrupted the task");
+    (*event.mutable_details())[std::string(model::kShutdownDetail)] = "true";
+    return event;
+}
+
 model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns) {
     const auto reason = timeout_ns == 0 ? std::string("The stop was forced")
                                         : fmt::format("The node's urgent_stop_timeout of {} has passed",

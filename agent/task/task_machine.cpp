@@ -236,8 +236,9 @@ void TaskMachine::on(const task_event::RecoverFailed& failed) {
     link_ = Link::None;
     if (of_earlier_boot() && !record_.kill()) record_.set_last_error(failed.error);
     if (record_.phase() == client::STARTING) {
-        // Not known by its id: nothing was started, or it is destroyed by force now, before a new instance. One lost
-        // start is nobody's fault; when they follow each other, the task kills its plugin: a failure like any other.
+        // Not known by its id: nothing was started, or it is destroyed by force now, before a new instance.
+        // One lost start is nobody's fault; when they follow each other, the task kills its plugin: a failure
+        // like any other.
         const bool again = ++lost_starts_ < kLostStartsMax;
         if (!again) {
             lost_starts_ = 0;
@@ -380,8 +381,10 @@ void TaskMachine::decide() {
         return end_for_shutdown();
     }
     const bool exit_unknown = record_.exit().exit_code() == -1 && !record_.exit().error().empty();
-    if ((lost || exit_unknown) && !success && !spec_.requeue && !record_.start_failed())
-        return fail_without_requeue("The task was lost, for example in a reboot");
+    if ((lost || exit_unknown) && !success && !spec_.requeue && !record_.start_failed()) {
+        show(events::not_requeued(tick_.now_ns, "The task was lost, for example in a reboot"));
+        return die();
+    }
     const EndKind end = record_.unrecoverable() ? EndKind::Unrecoverable
                         : success               ? EndKind::Success
                                                 : EndKind::Failure;

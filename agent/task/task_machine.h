@@ -58,8 +58,8 @@ inline constexpr const char* kWarningStateKey = "warning";
 // ---- events
 
 namespace task_event {
-struct Restarted {};   // first event after loading a stored record
-struct GateOpened {    // its turn in the lifecycle has come
+struct Restarted {};            // first event after loading a stored record
+struct GateOpened {             // its turn in the lifecycle has come
     bool for_shutdown = false;  // a poststop task runs now, and again when its allocation ends
 };
 struct SetupDone {
@@ -81,7 +81,7 @@ struct StartFailed {
 };
 struct StartUnknown {};  // the driver died during StartTask
 struct Recovered {
-    std::string build;  // of the plugin that has it now; empty: not known
+    std::string build;                     // of the plugin that has it now; empty: not known
     client::NetworkOverride network = {};  // used only if the response to StartTask was lost
     bool exited = false;                   // reported for batch tasks, and during the node's shutdown
 };
@@ -90,8 +90,8 @@ struct RecoverFailed {
 };  // the driver answered: it does not have it
 struct RecoverRefused {
     std::string error;
-};                      // another executable than the one that ran it cannot take it over, or there is none
-struct Unreachable {    // the driver cannot tell at present whether the task exists
+};                    // another executable than the one that ran it cannot take it over, or there is none
+struct Unreachable {  // the driver cannot tell at present whether the task exists
     std::string error;
 };
 struct Listed {           // during SETUP: the driver's tasks were checked for an earlier copy of this one
@@ -108,8 +108,8 @@ struct DestroyFailed {
     Cause cause = Cause::Retryable;
 };
 struct AllowAbandon {};  // once it is killed, the task need not wait for a driver that cannot remove it
-struct DriverLost {};   // a call ended because the plugin is gone
-struct DriverReady {};  // an instance of the plugin is up
+struct DriverLost {};    // a call ended because the plugin is gone
+struct DriverReady {};   // an instance of the plugin is up
 struct Exited {
     client::ExitResult exit;
 };
@@ -128,7 +128,8 @@ struct Kill {
 };
 struct Restart {  // asked for by an operator or a hook
     std::string reason;
-    bool all = false;  // with the whole allocation: also what is dead, each when its turn in the lifecycle comes
+    bool all =
+        false;  // with the whole allocation: also what is dead, each when its turn in the lifecycle comes
     bool counts = false;  // as a failure, for the restart policy
 };
 struct Pause {          // or its end; the allocation opens the gate then
@@ -146,7 +147,7 @@ struct Signal {
 struct ServerContact {};  // first answer of a server since the agent started
 struct Note {
     model::TaskEvent event;
-};  // only shown
+};                 // only shown
 struct OomKills {  // all that the driver has counted for the instance so far
     std::string task_id;
     uint64_t count = 0;
@@ -204,7 +205,8 @@ struct StopTask {  // -> StopFailed; success shows as Exited
     int64_t timeout_ns = 0;
     std::string signal;
 };
-struct StopStart {  // of a task that is still being started, say by the pull of its image -> Started | StartFailed
+struct StopStart {  // of a task that is still being started, say by the pull of its image -> Started |
+                    // StartFailed
     std::string task_id;
     int64_t timeout_ns = 0;
     std::string signal;
@@ -338,7 +340,6 @@ class TaskMachine {
     bool succeeded() const { return record_.state().end_cause() == model::END_SUCCEEDED; }
     void await_next_agent();
     void end_for_shutdown();
-    void fail_without_requeue(std::string_view cause);
     void recover();
     bool must_end() const;
     bool may_abandon() const { return abandon_allowed_ && record_.kill(); }

@@ -33,17 +33,14 @@ void TaskMachine::on(const task_event::Interrupt& interrupt) {
 
 void TaskMachine::end_for_shutdown() {
     if (spec_.requeue || record_.start_failed()) return await_next_agent();
-    if (!spec_.resumes_after_shutdown)
-        return fail_without_requeue("The node's shutdown interrupted the task");
+    if (!spec_.resumes_after_shutdown) {
+        show(events::ended_by_shutdown(tick_.now_ns));
+        return die();
+    }
     record_.set_resumes(record_.resumes() + 1);
     record_.mutable_hooks()->erase(kWarningStateKey);  // the new time limit has its own warning
     show(events::requeued_in_place(tick_.now_ns));
     await_next_agent();
-}
-
-void TaskMachine::fail_without_requeue(std::string_view cause) {
-    show(events::not_requeued(tick_.now_ns, cause));
-    die();
 }
 
 void TaskMachine::await_next_agent() {

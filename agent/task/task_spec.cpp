@@ -52,11 +52,8 @@ TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& 
                                  std::ranges::any_of(group.tasks(), &model::Task::has_init);
     spec.requeue = (model::allows_requeue(group) && !servers_requeue) ||
                    task.lifecycle().hook() == model::kLifecyclePoststop;
-    // After an orderly shutdown, it restarts in place to keep its files. A gang's other members would fail
-    // meanwhile, and a Slurm job's files are not in its allocation.
     spec.resumes_after_shutdown =
-        servers_requeue && !spec.requeue && group.gang().empty() &&
-        std::ranges::none_of(group.tasks(), [](const model::Task& one) { return one.init().steps(); });
+        !spec.requeue && model::keeps_files_after_shutdown(group) && group.gang().empty();
     spec.stops_when_cut_off =
         group.disconnect().stop_on_client_after() > 0 && task.lifecycle().hook() != model::kLifecyclePoststop;
     return spec;

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/interruption.h"
 
+#include <algorithm>
+
 #include "base/strings.h"
 #include "model/endings.h"
+#include "model/gangs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -22,10 +25,33 @@ bool ended_by_interruption(const Allocation& alloc) {
     return cause == END_INTERRUPTED || cause == END_DISCONNECTED;
 }
 
+bool ended_by_shutdown(const Allocation& alloc) {
+    const auto is_shutdown = [](const TaskEvent& event) {
+        return event.details().contains(std::string(kShutdownDetail));
+    };
+    return end_cause(alloc) == END_INTERRUPTED &&
+           std::ranges::any_of(alloc.task_states(), [&](const auto& task) {
+               return std::ranges::any_of(task.second.events(), is_shutdown);
+           });
+}
+
+bool counts_as_fault(const Allocation& alloc) {
+    return alloc.end_cause() != END_DISCONNECTED && !ended_by_shutdown(alloc);
+}
+
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group) {
     return allows_requeue(group) && ended_by_interruption(alloc) &&
-           (alloc.end_cause() == END_DISCONNECTED ||
-            fault_requeues(alloc.reschedule_tracker()) < kFaultRequeuesMax);
+           (!counts_as_fault(alloc) || fault_requeues(alloc.reschedule_tracker()) < kFaultRequeuesMax);
+}
+
+bool keeps_files_after_shutdown(const TaskGroup& group) {
+    const auto is_slurm_script = [](const Task& task) { return task.init().steps(); };
+    return group.requeue() && std::ranges::any_of(group.tasks(), &Task::has_init) &&
+           std::ranges::none_of(group.tasks(), is_slurm_script);
+}
+
+bool resumes_as_gang(const Job& job, const TaskGroup& group) {
+    return keeps_files_after_shutdown(group) && recovers_together(job, group.name());
 }
 
 }  // namespace drover::model

@@ -10,6 +10,8 @@ namespace drover::model {
 
 // The key in a task event's details that marks an interruption. Its value is "true".
 inline constexpr std::string_view kInterruptedDetail = "interrupted";
+// The key of a further detail, if the cause is an orderly shutdown of the node. Its value is "true".
+inline constexpr std::string_view kShutdownDetail = "node_shutdown";
 
 // Returns false if the group sets `requeue = false`.
 bool allows_requeue(const TaskGroup& group);
@@ -17,8 +19,22 @@ bool allows_requeue(const TaskGroup& group);
 // Returns true if the allocation failed because a task was interrupted. It must have its task states.
 bool ended_by_interruption(const Allocation& alloc);
 
-// Returns true if the allocation is replaced at once, without using a reschedule attempt. This happens only
-// a few times, because a program that causes device faults would otherwise disable every device.
+// Returns true if that interruption was an orderly shutdown, which leaves the allocation's files intact.
+bool ended_by_shutdown(const Allocation& alloc);
+
+// Returns false if the allocation was interrupted by something that its program cannot have caused.
+bool counts_as_fault(const Allocation& alloc);
+
+// Returns true if the allocation is replaced at once, without using a reschedule attempt. This happens after
+// only a few faults, because a program that causes device faults would otherwise disable every device.
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group);
+
+// Returns true if a requeue after an orderly shutdown keeps the group's files, as for `drover submit
+// -requeue`. A Slurm job's files are not in its allocation.
+bool keeps_files_after_shutdown(const TaskGroup& group);
+
+// Returns true if the group keeps its files by handing them to new allocations. A gang's members cannot
+// restart in place one by one, so they return to their nodes together.
+bool resumes_as_gang(const Job& job, const TaskGroup& group);
 
 }  // namespace drover::model

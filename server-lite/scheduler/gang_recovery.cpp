@@ -10,6 +10,7 @@
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/gang_end.h"
+#include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/run_controls.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/run_results.h"
@@ -319,6 +320,9 @@ class GangRecovery {
 
     void place() {
         const bool all = leader_moves();
+        const bool resumes = std::ranges::any_of(members_, [&](const GangMember& member) {
+            return member.record && awaits_resumption(work_.state, member.record);
+        });
         for (const auto& member : members_) {
             const bool unplaced = member.phase == GangMember::Unplaced;
             if (!all && !unplaced && !member.missing() && !member.wish) continue;
@@ -328,6 +332,7 @@ class GangRecovery {
                               member.record->brief.stop_reason == model::STOP_GANG_FAILED);
             PlaceWish wish{member.name, member.group, inherits ? member.record : nullptr, std::nullopt};
             wish.reschedule = member.phase == GangMember::Failed;
+            wish.resumes = resumes;
             if (holds(member))
                 wish.stop = stop_of(member.record, member.missing() ? model::STOP_RESCHEDULED
                                                    : member.wish    ? model::STOP_UPDATING

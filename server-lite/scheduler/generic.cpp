@@ -32,9 +32,9 @@ bool makes_room(const PlaceWish& wish) {
     return wish.stop && holds_resources(*wish.stop->alloc);
 }
 
-// Whether the wish replaces a running allocation that has no reason to leave its node.
+// Whether the wish replaces a running or shut-down allocation that has no reason to leave its node.
 bool restarts_in_place(const PlaceWish& wish) {
-    return wish.previous && !wish.previous->brief.terminal() &&
+    return wish.previous && (wish.resumes || !wish.previous->brief.terminal()) &&
            !wish.previous->alloc->desired_transition().migrate();
 }
 

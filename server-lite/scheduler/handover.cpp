@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/handover.h"
 
+#include "model/interruption.h"
 #include "model/status.h"
 #include "model/volumes.h"
 #include "model/wire_fields.h"
@@ -40,6 +41,44 @@ const model::EphemeralDisk& disk_block(const AllocRecord& record) {
 
 bool has_sticky_disk(const AllocRecord& record) {
     return disk_block(record).sticky() || disk_block(record).migrate();
+}
+
+bool resumes_as_gang(const AllocRecord& record) {
+    const auto* group = record.job ? model::find_group(*record.job, record.alloc.task_group()) : nullptr;
+    return group && model::resumes_as_gang(*record.job, *group);
+}
+
+bool may_take_disk(const AllocRecord& record) {
+    return has_sticky_disk(record) || resumes_as_gang(record);
+}
+
+// Returns `record` or its newest predecessor that has started a task, or null if there is none.
+AllocPtr last_attempt(const State& state, AllocPtr record) {
+    for (int length = 0; record && length < kChainLengthMax; ++length) {
+        if (has_started_task(*record)) return record;
+        record = linked_alloc(state, *record, kPreviousLink);
+    }
+    return nullptr;
+}
+
+// Returns true if the gang members that were placed together with `record` follow a shutdown, and are all on
+// the nodes that have their files. If only some had them, the ranks would continue from different steps.
+bool resumes_with_files(const State& state, const AllocRecord& record) {
+    if (record.brief.terminal() || !resumes_as_gang(record) || has_started_task(record)) return false;
+    const auto gang_of = [&](const AllocRecord& member) {
+        const auto* group = model::find_group(*record.job, member.alloc.task_group());
+        return group ? std::string_view(group->gang()) : std::string_view();
+    };
+    bool follows_shutdown = false, has_moved = false;
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(*record.job), [&](const AllocPtr& member) {
+        if (member->brief.create_index != record.brief.create_index || gang_of(*member) != gang_of(record))
+            return;
+        const auto previous = last_attempt(state, linked_alloc(state, *member, kPreviousLink));
+        if (!previous) return;
+        has_moved = has_moved || previous->brief.node_id != member->brief.node_id;
+        follows_shutdown = follows_shutdown || awaits_resumption(state, previous);
+    });
+    return follows_shutdown && !has_moved;
 }
 
 model::Handover::Predecessor describe_predecessor(const State& state, const AllocRecord& previous,
@@ -120,6 +159,7 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
     model::Handover out;
     auto previous = record.brief.client_terminal ? nullptr : linked_alloc(state, record, kPreviousLink);
     if (!previous) add_offered_disks(state, record, nullptr, out);
+    out.set_resumes(previous && resumes_with_files(state, record));
     // A predecessor that still runs is listed at any distance, since it shares its quota with the
     // replacement.
     for (size_t links = 0; previous && links < kChainWalkMax; ++links) {
@@ -140,12 +180,18 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
         for (const auto& id : record.alloc->awaited_allocations())
             if (const auto other = state.alloc(id); other && waits_for(*other)) out.add_awaited(id);
     const auto* last = record.brief.terminal() ? unstarted_chain_end(state, record) : nullptr;
-    if (!last || !has_sticky_disk(*last)) return out;
+    if (!last || !may_take_disk(*last)) return out;
     const bool placed = !last->brief.terminal();
     out.set_keep_disk(placed || expects_replacement(state, *last));
     out.set_disk_in_transit(placed && disk_block(*last).migrate() &&
                             last->brief.node_id != record.brief.node_id);
     return out;
+}
+
+bool awaits_resumption(const State& state, const AllocPtr& record) {
+    const auto attempt = resumes_as_gang(*record) ? last_attempt(state, record) : nullptr;
+    return attempt && attempt->brief.client_status == model::kAllocClientFailed &&
+           model::ended_by_shutdown(attempt->alloc.without(kAllocMetrics | kAllocResources));
 }
 
 void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan) {
@@ -175,7 +221,7 @@ void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan) {
 bool needed_for_handover(const State& state, const AllocRecord& record) {
     const auto* last = unstarted_chain_end(state, record);
     if (!last || last == &record) return false;
-    if (!has_sticky_disk(*last)) return !last->brief.terminal() && !has_started_task(record);
+    if (!may_take_disk(*last)) return !last->brief.terminal() && !has_started_task(record);
     return !last->brief.terminal() || expects_replacement(state, *last);
 }
 

@@ -26,12 +26,13 @@ struct PlaceWish {
     AllocPtr previous;             // replaced, or none
     std::optional<StopWish> stop;  // goes with it: withdrawn when there is no room
     bool reschedule = false;       // adds to the tracker
-    bool in_stead = false;         // an update whose turn comes now only if another of the group finds no room
+    bool in_stead = false;  // an update whose turn comes now only if another of the group finds no room
     bool canary = false;
     JobPtr earlier = nullptr;  // the version to run, which `group` belongs to; null for the current one
     // An update is placed only while the plan has fewer updates of its group. Those that fit nowhere thus do
     // not hold up the others.
     int64_t updates_max = INT64_MAX;
+    bool resumes = false;  // its gang was shut down, and its files are on the node of `previous`
 };
 
 struct LaterWish {   // an allocation is to be looked at again: after its delay, or when its node is given up

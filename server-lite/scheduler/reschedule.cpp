@@ -105,7 +105,7 @@ model::RescheduleTracker next_tracker(const model::Allocation& previous, const m
     const int64_t failed = failed_at(previous);
     auto tracker = previous.reschedule_tracker();
     if (model::is_requeued_after_fault(previous, group)) {
-        if (previous.end_cause() != model::END_DISCONNECTED) model::count_requeue_after_fault(tracker);
+        if (model::counts_as_fault(previous)) model::count_requeue_after_fault(tracker);
         return tracker;
     }
     tracker.clear_events();

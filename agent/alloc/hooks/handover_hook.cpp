@@ -15,6 +15,7 @@
 #include "base/files.h"
 #include "base/isolation.h"
 #include "base/uuid.h"
+#include "model/interruption.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -56,7 +57,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         finish();
     }
     void stop(Done done) override {
-        if (has_sticky_disk(*control_.alloc()) && !watch_) await_successor("");
+        if (may_hand_over_disk(*control_.alloc()) && !watch_) await_successor("");
         done({});
     }
 
@@ -86,7 +87,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
                     fmt::format("Waiting for allocation {}, which this one replaces, to end", short_id(id)));
             return watch().next(id, kPredecessorPollNs, [this](const auto& now) { await_predecessors(now); });
         }
-        if (!has_sticky_disk(alloc)) return finish();
+        if (!has_sticky_disk(alloc) && !alloc.handover().resumes()) return finish();
         if (!alloc.previous_allocation().empty() || !alloc.handover().predecessors().empty())
             return take_disk(with_direct_predecessor(alloc));
         emit_event(alloc.deployment_status().canary()
@@ -160,10 +161,16 @@ bool has_sticky_disk(const model::Allocation& alloc) {
     return group && (group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate());
 }
 
+bool may_hand_over_disk(const model::Allocation& alloc) {
+    const auto* group = model::find_group(alloc.job(), alloc.task_group());
+    return has_sticky_disk(alloc) || (group && model::resumes_as_gang(alloc.job(), *group));
+}
+
 std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control, const HandoverDeps& deps) {
     const auto& alloc = *control.alloc();
     if (!model::find_group(alloc.job(), alloc.task_group())) return nullptr;
-    if (!has_sticky_disk(alloc) && alloc.previous_allocation().empty() && alloc.awaited_allocations().empty())
+    if (!may_hand_over_disk(alloc) && alloc.previous_allocation().empty() &&
+        alloc.awaited_allocations().empty())
         return nullptr;
     return std::make_shared<HandoverHook>(control, deps);
 }

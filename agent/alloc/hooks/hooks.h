@@ -75,5 +75,7 @@ struct AllocHook {
 };
 
 bool has_sticky_disk(const model::Allocation& alloc);
+// Returns true if a replacement may need the disk, which must then stay until the servers release it.
+bool may_hand_over_disk(const model::Allocation& alloc);
 
 }  // namespace drover::agent
