@@ -5,6 +5,7 @@
 #include "cli/framework/namespace_hint.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "model/service_lookup.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -124,6 +125,11 @@ int service_info(Invocation& in) {
                             limit_id(instance.node_id(), kShortId), limit_id(instance.alloc_id(), kShortId)});
         in.io.line(table(rows));
     }
+    for (const auto& instance : *instances)
+        if (instance.meta().contains(model::kNodeSilentMeta))
+            in.io.warn_line(
+                fmt::format("Warning: the node of {} is silent, so lookups prefer other instances",
+                            address_of(instance)));
     show_next_page(in, *reply);
     return kExitOk;
 }

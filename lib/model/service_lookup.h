@@ -19,6 +19,9 @@ namespace drover::model {
 
 class ServiceRegistration;
 
+// The metadata key of an instance whose node has fallen silent.
+inline constexpr const char* kNodeSilentMeta = "drover-node-silent";
+
 // Implements `choose=N|KEY` by rendezvous hashing: keeps the N instances with the lowest hash of key and ID.
 // A key's selection therefore changes little when instances come and go.
 Status choose_instances(const std::string& choose, std::vector<const ServiceRegistration*>& instances);

@@ -5,11 +5,12 @@
 #pragma once
 #include <map>
 
+#include "model/service_lookup.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
-inline constexpr const char* kNodeSilentMeta = "drover-node-silent";
+using model::kNodeSilentMeta;
 
 // Returns the index at which one of the node's instances was last marked, or 0 if none is marked.
 uint64_t silent_mark_index(const State& state, std::string_view node_id);

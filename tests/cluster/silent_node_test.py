@@ -31,6 +31,7 @@ class SilentNode(unittest.TestCase):
         wait_for("the node is down", lambda: statuses(default) == ["down", "ready", "ready"], seconds=120, every=0.5)
         wait_for("lookups omit the node", lambda: len(configured.get("/v1/service/web")) == 2)
         self.assertEqual(statuses(configured), ["ready"] * 3)
+        self.assertIn("is silent", configured.cli("service", "info", "web").stderr)
         clients[-1].start()
         wait_for("lookups list it again", lambda: len(configured.get("/v1/service/web")) == 3)
 

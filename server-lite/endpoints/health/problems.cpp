@@ -315,8 +315,8 @@ void add_silent_nodes(const State& state, const Heartbeats& heartbeats, ProblemV
         if (!heartbeats.contact(node->id()).overdue) return;
         ProblemSubject(out, *node)
             .add("node-silent", kSeverityWarning,
-                 fmt::format("The node sends no heartbeats. It is marked down within failover_heartbeat_ttl "
-                             "(5 minutes by default). {}",
+                 fmt::format("The node sends no heartbeats. It is marked down at the latest after "
+                             "failover_heartbeat_ttl, and sooner if most other nodes report. {}",
                              kCheckNodeAdvice));
     });
 }
@@ -373,8 +373,8 @@ void add_memory_problem(const ServerMemoryUse& fullest, ProblemVector& out) {
     if (pressure == MemoryPressure::Exhausted) effect = "New work and updates are refused";
     ProblemSubject(out, fullest.server)
         .add("server-memory", pressure == MemoryPressure::High ? kSeverityWarning : kSeverityCritical,
-             fmt::format("The server uses {} of {} MB of memory ({}%). {}. Purge jobs, add memory, or run: "
-                         "drover system gc",
+             fmt::format("The server uses {} of {} MB of memory ({}%). {}. Purge jobs (a parent's with "
+                         "job stop -children), add memory, or run: drover system gc",
                          fullest.used >> 20U, fullest.limit >> 20U, fullest.percent(), effect));
 }
 
