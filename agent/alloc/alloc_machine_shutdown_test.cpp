@@ -70,10 +70,9 @@ class ShutdownNode {
     bool stopped() const { return machine_.stopped_for_shutdown(views()); }
     std::string status() const { return machine_.status(views()).status; }
     std::string description() const { return machine_.status(views()).description; }
-    bool interrupted(const std::string& name) const {
-        return std::ranges::any_of(tasks_.at(name).stored.state().events(), [](const auto& event) {
-            return event.details().count("interrupted") > 0;
-        });
+    bool interrupted(const std::string& name, const std::string& detail = "interrupted") const {
+        return std::ranges::any_of(tasks_.at(name).stored.state().events(),
+                                   [&](const auto& event) { return event.details().count(detail) > 0; });
     }
     int64_t now() const { return now_; }
     std::string last_event(const std::string& name) const {
@@ -280,6 +279,7 @@ TEST(NodeShutdown, FailsAnInterruptedTaskThatMustNotBeRequeued) {
     node.exit("tidy");
     EXPECT_TRUE(node.stopped());
     EXPECT_TRUE(node.interrupted("work"));
+    EXPECT_TRUE(node.interrupted("work", "node_shutdown"));
     EXPECT_EQ(node.next_agent("second") + node.send(alloc_event::ServerContact{}), "");
     EXPECT_EQ(node.status(), "failed");
 }
@@ -297,6 +297,7 @@ TEST(NodeShutdown, APowerLossFailsATaskThatMustNotBeRequeuedDespiteItsRestartPol
         node.exit("work", exit_code);
         EXPECT_EQ(node.status(), exit_code == 0 ? "complete" : "failed");
         EXPECT_EQ(node.interrupted("work"), exit_code != 0);
+        EXPECT_FALSE(node.interrupted("work", "node_shutdown"));
     }
 }
 

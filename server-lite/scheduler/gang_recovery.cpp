@@ -175,10 +175,17 @@ class GangRecovery {
                model::is_requeued_after_fault(*member.record->alloc, *member.group);
     }
 
-    // Members that failed along with one whose device failed use no attempt either.
+    bool is_resuming() const {
+        return std::ranges::any_of(members_, [&](const GangMember& member) {
+            return member.record && awaits_resumption(work_.state, member.record);
+        });
+    }
+
+    // Members that failed along with one whose device failed use no attempt either. Nor do those that miss a
+    // peer whose node has shut down.
     void excuse_failures_after_fault() {
         const auto faulty = [&](const GangMember& member) { return is_requeued_after_fault(member); };
-        if (std::ranges::none_of(members_, faulty)) return;
+        if (std::ranges::none_of(members_, faulty) && !is_resuming()) return;
         for (auto& member : members_)
             if (member.phase == GangMember::Failed && !faulty(member)) member.phase = GangMember::Displaced;
     }
@@ -319,10 +326,7 @@ class GangRecovery {
     bool leader_moves() const { return members_[0].phase != GangMember::Running || members_[0].wish; }
 
     void place() {
-        const bool all = leader_moves();
-        const bool resumes = std::ranges::any_of(members_, [&](const GangMember& member) {
-            return member.record && awaits_resumption(work_.state, member.record);
-        });
+        const bool all = leader_moves(), resumes = is_resuming();
         for (const auto& member : members_) {
             const bool unplaced = member.phase == GangMember::Unplaced;
             if (!all && !unplaced && !member.missing() && !member.wish) continue;

@@ -92,14 +92,16 @@ class ReleasedTasks(unittest.TestCase):
     def test_a_requeued_run_finds_its_files_after_a_shutdown(self) -> None:
         script = ("echo attempt $DROVER_RESTART_COUNT | tee -a checkpoint >>/alloc/data/checkpoint;"
                   "cat checkpoint /alloc/data/checkpoint | xargs; [ $DROVER_RESTART_COUNT = 1 ] || exec sleep 600")
-        run = self.submit("-requeue", "sh", "-c", script)
-        self.wait_output(run, "attempt 0 attempt 0\n")
+        run, gang = (self.submit("-requeue", *more, "sh", "-c", script) for more in ((), ("-nodes", "1")))
+        for each in (run, gang):
+            self.wait_output(each, "attempt 0 attempt 0\n")
         self.agent.cli("node", "shutdown", "-yes")
         self.agent.process.wait(DEADLINE)
         self.agent.start()
-        self.assertEqual(self.outcome(run), "succeeded")
+        for each in (run, gang):
+            self.assertEqual(self.outcome(each), "succeeded")
+            self.assertIn("attempt 0 attempt 1 attempt 0 attempt 1\n", self.output(each))
         self.assertEqual(len(self.agent.allocs(run)), 1)
-        self.wait_output(run, "attempt 0 attempt 1 attempt 0 attempt 1\n")
         self.assertIn("the next attempt starts in it", self.events(run))
 
 

@@ -5,6 +5,7 @@ drover_test(NAME server PCH SERVER DEPS server-lite simulation jobspec
     server_deployments_test.cpp
     server_dispatch_test.cpp
     server_events_test.cpp
+    server_gang_shutdown_test.cpp
     server_identities_test.cpp
     server_job_health_test.cpp
     server_job_waits_test.cpp

@@ -137,6 +137,7 @@ class Generator {
             if (steps[0] == "hang-volume node") features_.push_back({"sbSB", "volume", "groups"});
             if (steps[0] == "evacuate-gpu node") features_.push_back({"sb", "gpus=1 gpu-share=5|8"});
             if (steps[0] == "shut-down node") features_.push_back({"b", "requeue limit=15|50?"});
+            if (steps[0] == "shut-down node") features_.push_back({"b", "requeue gang=together", "array"});
             if (steps[0] == "break-node node") features_.push_back({"b", "reschedules=2"});
         }
         if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());

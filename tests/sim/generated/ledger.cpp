@@ -213,9 +213,28 @@ void Ledger::check_admission(const Attempt& attempt) {
     check("prohibit_overlap", siblings == 0 || attempt.unreachable, describe(attempt));
 }
 
+// `last` is the index's previous attempt that started. The disk is not sticky.
+void Ledger::check_gang_files(const Attempt& attempt, const Attempt& last) {
+    bool was_shut_down = false, has_moved = false;
+    std::map<std::string, std::string> node_of;  // by slot
+    for (const auto& [id, other] : attempts) {
+        if (other.job_id != attempt.job_id) continue;
+        was_shut_down = was_shut_down || other.shut_down;
+        has_moved = has_moved || node_of.try_emplace(other.slot, other.node).first->second != other.node;
+    }
+    if (attempt.inherited_disk)
+        check("only a shutdown hands on a gang's files", was_shut_down, describe(attempt));
+    const auto& intent = intents[attempt.job_id];
+    const bool was_given_up =
+        last.unreachable || last.released || intent.discard.cover(last) || intent.reopen.cover(last);
+    if (last.shut_down && !has_moved && !was_given_up)
+        check("a gang resumes with its files", attempt.inherited_disk, describe(attempt));
+}
+
 void Ledger::check_disk(const Attempt& attempt) {
     const auto* last = std::exchange(last_started_[attempt.slot], &attempt);
     const auto& disk = attempt.group().ephemeral_disk();
+    if (last && !disk.sticky() && !disk.migrate()) check_gang_files(attempt, *last);
     if (!last || !(disk.sticky() || disk.migrate()) || attempt.canary || last->canary) return;
     // A promoted canary has displaced the data, even if it never started.
     for (auto at = attempts.find(attempt.previous); at != attempts.end() && &at->second != last;

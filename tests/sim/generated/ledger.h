@@ -45,6 +45,7 @@ struct Attempt {
     int64_t taken_at = 0;     // when an update, a drain or a rolling restart last took it out of service
     int64_t restart_began_at = 0;
     int64_t requeued_at = 0;  // when a shutdown last requeued it in place
+    bool shut_down = false;   // a shutdown ended it, and its gang is to resume
     bool was_healthy = false, stopped_by_hand = false;
     bool displaces_healthy = false;  // an update placed it instead of one that had been healthy
 
@@ -112,6 +113,7 @@ class Ledger {
     void check_order(const Attempt& attempt, const std::string& task);
     void check_admission(const Attempt& attempt);
     void check_disk(const Attempt& attempt);
+    void check_gang_files(const Attempt& attempt, const Attempt& last);
 
     SimulatedRuntime& world_;
     Coverage& coverage_;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/task_spec.h"
+#include "model/gangs.h"
 #include "tests/sim/generated/client.h"
 
 namespace drover::server::sim::generated {
@@ -140,9 +141,11 @@ void Runner::await_handover(const model::Allocation& current) {
         };
         return after(kSecond, [this, seen] { client_.fetch({attempt.id}, seen, [seen] { seen({}); }); });
     }
+    const auto& disk = attempt.group().ephemeral_disk();
+    const bool takes_disk = disk.sticky() || disk.migrate() || current.handover().resumes();
     for (const auto& previous : current.handover().predecessors()) {
         const auto found = client_.ledger.attempts.find(previous.alloc_id());
-        if (found == client_.ledger.attempts.end() || !previous.disk_error().empty()) continue;
+        if (!takes_disk || found == client_.ledger.attempts.end() || !previous.disk_error().empty()) continue;
         const auto& source = found->second;
         attempt.inherited_disk |= source.has_disk && (source.inherited_disk || !source.processes.empty());
     }
@@ -181,12 +184,14 @@ void Runner::report() {
 
 void Runner::check_shutdown(int64_t began_at) {
     const auto& group = attempt.group();
-    const bool is_requeued_run = group.requeue() && group.tasks(0).has_init() &&
-                                 group.restart_policy().attempts() == 0 && group.gang().empty();
+    const bool is_requeued_run =
+        group.requeue() && group.tasks(0).has_init() && group.restart_policy().attempts() == 0;
     const auto* process = is_requeued_run && tasks_.contains("main") ? find_process("main") : nullptr;
     if (!process || !process->told_to_stop || process->ended_at <= began_at) return;
     const auto& main = tasks_.at("main").machine;
     if (main.record().kill()) return;  // it had another cause to end, such as a stop or a failed device
+    attempt.shut_down = model::recovers_together(attempt.alloc->job(), group.name());
+    if (!group.gang().empty()) return;
     client_.ledger.check("a shutdown keeps a requeued run's files", !main.dead(), describe(attempt));
     attempt.requeued_at = client_.world.unix_now();
 }
