@@ -47,10 +47,11 @@ TEST_F(GeneratedScenarios, KeepTheGuarantees) {
     const uint64_t count = environment_number("DROVER_SIM_SEEDS", kFixedSeeds);
     const int64_t began = mono_now();
     std::map<std::string, uint64_t> failures;  // by invariant
-    uint64_t seed = first;
+    uint64_t seed = first, histories = 0;
     for (; limit > 0 ? mono_now() < began + limit : seed < first + count; ++seed) {
         if ((seed - first) % 500 == 0) fmt::print(stderr, "at seed {}\n", seed);  // locates a crash
-        const auto violation = run_scenario(generate_scenario(seed), coverage_).violation;
+        const auto [violation, digest] = run_scenario(generate_scenario(seed), coverage_);
+        histories = histories * 31 + digest;
         if (violation.empty()) continue;
         if (++failures[invariant_of(violation)] <= environment_number("DROVER_SIM_SHRINK", 1))
             report_failure(seed, violation);
@@ -63,6 +64,7 @@ TEST_F(GeneratedScenarios, KeepTheGuarantees) {
         if (what.starts_with("operation")) operations += times;
         EXPECT_TRUE(times > 0 || seed - first < kFixedSeeds) << what << " never took effect";
     }
+    fmt::print("digest of all histories: {:016x}\n", histories);
     fmt::print("{} seeds from {}, {} operations, {} per second\n", seed - first, first, operations,
                operations * kSecond / (mono_now() - began));
 }
