@@ -8,4 +8,5 @@ target_compile_options(lint_scope PRIVATE ${DROVER_WARNINGS} -O0)
 set_target_properties(lint_scope PROPERTIES CXX_STANDARD 17)
 
 drover_python_test(NAME changed_code SCRIPT translation_units_test.py)
+drover_python_test(NAME moved_code SCRIPT changes_test.py)
 drover_python_test(NAME build_steps SCRIPT steps_test.py)

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Finds the lines added since the first release. Linters report only those, so no change has to clean up older code."""
+import functools
 import os
 import re
 import subprocess
 import sys
+import tempfile
 from typing import Iterator
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -31,15 +33,40 @@ def checked_commit() -> str:
         return file.read().strip()
 
 
+@functools.cache
+def at_current_paths(commit: str) -> str:
+    """Returns the commit's tree, with each file where later commits have moved it.
+
+    A diff would not recognize a file that has been both moved and rewritten since, so this follows the commits one by one.
+    """
+    listing = git("ls-tree", "-r", "-z", commit).split("\0")[:-1]
+    entries = {path: entry for entry, path in (line.split("\t", 1) for line in listing)}
+    renames = git("log", "--reverse", "--topo-order", "--diff-filter=R", "--find-renames", "-l0", "--name-status", "-z",
+                  "--format=", f"{commit}..HEAD").split("\0")
+    for old, new in zip(renames[1::3], renames[2::3]):
+        if old in entries:
+            entries[new] = entries.pop(old)
+    with tempfile.TemporaryDirectory() as directory:
+        environment = {**os.environ, "GIT_INDEX_FILE": f"{directory}/index"}
+        subprocess.run(["git", "update-index", "-z", "--index-info"], cwd=ROOT, env=environment, text=True, check=True,
+                       input="".join(f"{entry}\t{path}\0" for path, entry in entries.items()))
+        return subprocess.check_output(["git", "write-tree"], cwd=ROOT, env=environment, text=True).strip()
+
+
 def changed_files(since: str) -> set[str]:
-    """Returns the files that differ from a commit, including uncommitted and untracked ones."""
-    names = git("diff", "--name-only", "-z", since, "--") + git("ls-files", "--others", "--exclude-standard", "-z")
-    return set(names.split("\0")) - {""}
+    """Returns the files that differ from a commit, including uncommitted and untracked ones.
+
+    Moves do not count, and neither do the #include lines that they change.
+    """
+    diff = git("diff", "--unified=0", '--ignore-matching-lines=^#include "', "--no-renames", "--no-color", "--no-ext-diff",
+               "--dst-prefix=b/", at_current_paths(since), "--")
+    untracked = git("ls-files", "--others", "--exclude-standard", "-z").split("\0")[:-1]
+    return {*re.findall(r"^\+\+\+ b/(.*?)\t?$", diff, re.M), *untracked}
 
 
 def added_files(since: str) -> set[str]:
     """Returns the files added since a commit, including untracked ones. Moved files do not count."""
-    added = git("diff", "--name-only", "--diff-filter=A", "--find-renames", "-l0", "-z", since, "--")
+    added = git("diff", "--name-only", "--diff-filter=A", "--find-renames", "-l0", "-z", at_current_paths(since), "--")
     return set((added + git("ls-files", "--others", "--exclude-standard", "-z")).split("\0")) - {""}
 
 
@@ -48,7 +75,7 @@ def new_lines(since: str) -> Lines:
     lines: Lines = {}
     path = ""
     diff = git("diff", "--unified=0", "--find-copies-harder", "-l0", "--no-color", "--no-ext-diff",
-               "--dst-prefix=b/", since)  # the user's configuration may set another prefix
+               "--dst-prefix=b/", at_current_paths(since))  # the user's configuration may set another prefix
     for line in diff.splitlines():
         if line.startswith("+++ "):
             path = line[6:] if line.startswith("+++ b/") else ""
