@@ -23,6 +23,7 @@ class GangShutdown : public ::testing::Test {
         for (int i = 0; i < 4; ++i) {
             auto& client = clients_.emplace_back(server_->port());
             client.node.set_name(fmt::format("n{}", i));
+            (*client.node.mutable_drivers())["raw_exec"] = client.node.drivers().at("mock");
             EXPECT_TRUE(client.register_node());
         }
         auto job = batch_job("j", 2);
@@ -33,6 +34,7 @@ class GangShutdown : public ::testing::Test {
         group.mutable_restart_policy()->set_attempts(0);
         group.mutable_reschedule_policy()->set_attempts(0);
         group.mutable_reschedule_policy()->set_unlimited(false);
+        group.mutable_tasks(0)->set_driver("raw_exec");
         group.mutable_tasks(0)->mutable_init();
         run(*server_, job);
         start_all();
