@@ -37,7 +37,7 @@ def checked_commit() -> str:
 def at_current_paths(commit: str) -> str:
     """Returns the commit's tree, with each file where later commits have moved it.
 
-    A diff would not recognize a file that has been both moved and rewritten since, so this follows the commits one by one.
+    A diff would not recognize a file that has been both moved and rewritten, so this follows the commits one by one.
     """
     listing = git("ls-tree", "-r", "-z", commit).split("\0")[:-1]
     entries = {path: entry for entry, path in (line.split("\t", 1) for line in listing)}
@@ -58,8 +58,8 @@ def changed_files(since: str) -> set[str]:
 
     Moves do not count, and neither do the #include lines that they change.
     """
-    diff = git("diff", "--unified=0", '--ignore-matching-lines=^#include "', "--no-renames", "--no-color", "--no-ext-diff",
-               "--dst-prefix=b/", at_current_paths(since), "--")
+    diff = git("diff", "--unified=0", '--ignore-matching-lines=^#include "', "--no-renames", "--no-color",
+               "--no-ext-diff", "--dst-prefix=b/", at_current_paths(since), "--")
     untracked = git("ls-files", "--others", "--exclude-standard", "-z").split("\0")[:-1]
     return {*re.findall(r"^\+\+\+ b/(.*?)\t?$", diff, re.M), *untracked}
 
