@@ -77,6 +77,7 @@ class CheckedCommit(Project):
     def test_only_a_pass_of_both_checks_on_all_committed_code_advances_it(self) -> None:
         self.assertTrue(self.advances("./run-tests lint asan"))
         for command in ("./run-tests lint", "./run-tests lint asan-changed", "./run-tests lint-changed asan",
+                        "./run-tests --changed lint asan",
                         "! FAIL=ctest ./run-tests lint asan", "! FAIL=lint.py ./run-tests asan lint",
                         "touch uncommitted.cpp; ./run-tests lint asan"):
             with self.subTest(command):
