@@ -47,7 +47,7 @@ Status AllocRunner::pause(const std::string& task, std::optional<bool> paused) {
     if (runner.task().lifecycle().hook() == "poststop")
         return make_error(Code::InvalidArgument, "task {:?} is a poststop task, which cannot be paused",
                           task);
-    if (runner.machine().dead() || runner.machine().record().kill())
+    if (runner.machine().dead() || runner.machine().stop_request().kills())
         return make_error(Code::InvalidArgument, "task {:?} has ended, or is about to", task);
     input(alloc_event::Pause{task, paused});
     return {};

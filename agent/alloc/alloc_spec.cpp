@@ -98,6 +98,7 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_ti
 
 TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     const auto& record = machine.record();
+    const StopRequest stop = machine.stop_request();
     TaskView view;
     view.name = task.name();
     view.role = task_role(task.lifecycle().hook(), task.lifecycle().sidecar());
@@ -105,15 +106,14 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     view.begun = machine.begun();
     view.running = record.state().state() == model::kTaskStateRunning;
     // A poststop task that a shutdown started must finish before the others start again.
-    view.restarting = record.await_turn() || (view.role == TaskRole::Poststop && record.interrupted());
+    view.restarting = stop.in_lifecycle_order() || (view.role == TaskRole::Poststop && stop.for_shutdown());
     view.dead = machine.dead();
     view.failed = machine.failed();
-    view.killing = record.kill();
+    view.killing = stop.kills();
     view.paused = machine.paused();
     view.by_operator = record.state().paused() == model::kPauseByOperator ||
                        record.state().paused() == model::kPauseOverruled;
-    view.steady =
-        record.phase() == client::RUNNING && !record.restart_requested() && !machine.exited_earlier();
+    view.steady = record.phase() == client::RUNNING && !stop.restarts() && !machine.exited_earlier();
     view.attached = machine.attached();
     view.held = machine.holds_instance();
     view.rebooted = record.boot_id() != machine.spec().boot_id;

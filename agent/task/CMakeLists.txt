@@ -4,6 +4,7 @@ drover_room(NAME agent_task_machine ROOM agent PCH FULL DEPS base model LIBS dro
   SRCS
     events.cpp
     restart_policy.cpp
+    stop_request.cpp
     task_machine.cpp
     task_machine_retry.cpp
     task_machine_shutdown.cpp
@@ -14,6 +15,7 @@ drover_room(NAME agent_task_machine ROOM agent PCH FULL DEPS base model LIBS dro
 drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
   SRCS
     restart_policy_test.cpp
+    stop_request_test.cpp
     task_machine_pause_test.cpp
     task_machine_restart_test.cpp
     task_machine_retry_test.cpp

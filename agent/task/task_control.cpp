@@ -9,15 +9,14 @@ namespace drover::agent {
 
 TaskRunner::LifecycleState TaskRunner::lifecycle_state() const {
     const auto& record = machine_->record();
-    const bool stop_requested =
-        record.phase() == client::RUNNING && (record.kill() || record.restart_requested());
+    const bool stop_requested = record.phase() == client::RUNNING && stop_request().stops_instance();
     return {record.phase(), machine_->attached(), stop_requested || record.phase() == client::STOPPING};
 }
 
 // Notifies the hooks of the state machine's transition since `before`.
 void TaskRunner::notify_hooks(const LifecycleState& before) {
     const LifecycleState now = lifecycle_state();
-    if (now.phase == client::SETUP && machine_->record().kill() && hooks_) hooks_->cancel();
+    if (now.phase == client::SETUP && stop_request().kills() && hooks_) hooks_->cancel();
     if (now.phase == client::RUNNING && now.attached && (before.phase != now.phase || !before.attached))
         notify_hooks_running();
     if (!hooks_) return;

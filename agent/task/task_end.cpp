@@ -142,7 +142,8 @@ void TaskRunner::reap_late_start(const std::string& task_id) const {
 void TaskRunner::finish_destroy() {
     failpoint("after_destroy");
     recover_deaths_ = 0;
-    if (!hooks_ || record().kill() || record().exit().exit_code() == 0) return input(task_event::Destroyed{});
+    if (!hooks_ || stop_request().kills() || record().exit().exit_code() == 0)
+        return input(task_event::Destroyed{});
     // A hook may find the cause of the failure, which must be known before the restart policy applies.
     hooks_->check([this](size_t, const Status&) { input(task_event::Destroyed{}); });
 }

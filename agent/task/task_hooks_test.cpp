@@ -77,6 +77,7 @@ class Control final : public TaskControl {
     Strand strand() const override { return strand_; }
     const std::shared_ptr<TaskContext>& context() const override { return context_; }
     const client::TaskRecord& record() const override { return record_; }
+    StopRequest stop_request() const override { return StopRequest(); }
     void emit_event(model::TaskEvent) override {}
     void add_usage(const model::RunUsage&) override {}
     int64_t deadline() const override { return 0; }

@@ -80,9 +80,9 @@ void TaskMachine::begin_setup() {
     record_.set_start_failed(false);
     // After a reboot or a shutdown, wait for a server: the allocation may have been replaced meanwhile.
     // With stop_on_client_after, the same holds after any restart of the agent.
-    if ((of_earlier_boot() || record_.awaits_server() || spec_.stops_when_cut_off) && !server_contacted_ &&
-        !record_.interrupted())
-        return;
+    const bool may_be_replaced = of_earlier_boot() || record_.awaits_server() || spec_.stops_when_cut_off;
+    // A poststop task that runs for the shutdown cannot wait, since the node is going down.
+    if (may_be_replaced && !server_contacted_ && !stop_.for_shutdown()) return;
     record_.set_awaits_server(false);
     record_.set_boot_id(spec_.boot_id);
     setup_running_ = true;
@@ -92,7 +92,7 @@ void TaskMachine::begin_setup() {
 void TaskMachine::on(const task_event::SetupDone& done) {
     if (record_.phase() != client::SETUP) return;
     setup_running_ = false;
-    if (record_.kill()) return die();
+    if (stop_.kills()) return die();
     if (shutting_down_) return await_next_agent();
     if (paused()) {
         enter(client::WAITING);
@@ -113,7 +113,7 @@ void TaskMachine::on(const task_event::SetupDone& done) {
 void TaskMachine::on(const task_event::SetupFailed& failed) {
     if (record_.phase() != client::SETUP) return;
     setup_running_ = false;
-    if (record_.kill()) return die();  // it was told to give up
+    if (stop_.kills()) return die();  // it was told to give up
     if (shutting_down_) return await_next_agent();
     show(failed.event);
     record_.set_start_failed(true);
@@ -137,13 +137,13 @@ void TaskMachine::on(const task_event::Started& started) {
     actions_.emplace_back(task_action::Report{});
     actions_.emplace_back(task_action::WaitTask{record_.task_id()});
     persist();
-    if (record_.kill() || record_.restart_requested()) begin_stop();
+    if (stop_.stops_instance()) begin_stop();
 }
 
 void TaskMachine::on(const task_event::StartFailed& failed) {
     if (record_.phase() != client::STARTING) return;
-    if (!record_.kill() && !stops_for_shutdown())  // otherwise the start was cancelled
-        show(events::driver_failure(tick_.now_ns, failed.error));
+    const bool cancelled = stop_is_final();
+    if (!cancelled) show(events::driver_failure(tick_.now_ns, failed.error));
     record_.set_start_failed(true);
     record_.set_unrecoverable(failed.retry == Retry::No);
     if (failed.asked) return end_instance();  // a failed start may have left something behind
@@ -165,8 +165,8 @@ void TaskMachine::on(const task_event::Restarted&) {
         case client::DEAD:
             break;
         case client::SETUP:
-            if (record_.kill()) return die();
-            if (record_.interrupted()) return await_next_agent();
+            if (stop_.kills()) return die();
+            if (stop_.for_shutdown()) return await_next_agent();
             begin_setup();
             break;
         case client::STARTING:
@@ -205,7 +205,7 @@ void TaskMachine::on(const task_event::Recovered& recovered) {
     if (rebooted) {
         // The driver will tell how it ended. The servers may have replaced it while the machine was away.
         record_.set_boot_id(spec_.boot_id);
-        if (!record_.kill()) record_.set_last_error(kRebooted);
+        if (!stop_.kills()) record_.set_last_error(kRebooted);
     }
     if (record_.phase() == client::STARTING) {
         // The agent or the plugin died between StartTask and the stored handle: it was started, and is ours.
@@ -226,7 +226,7 @@ void TaskMachine::on(const task_event::Recovered& recovered) {
             send_stop();
         else
             begin_stop();
-    } else if (record_.kill() || record_.restart_requested()) {
+    } else if (stop_.stops_instance()) {
         begin_stop();
     }
 }
@@ -234,7 +234,7 @@ void TaskMachine::on(const task_event::Recovered& recovered) {
 void TaskMachine::on(const task_event::RecoverFailed& failed) {
     if (link_ != Link::Recovering) return;
     link_ = Link::None;
-    if (of_earlier_boot() && !record_.kill()) record_.set_last_error(failed.error);
+    if (of_earlier_boot() && !stop_.kills()) record_.set_last_error(failed.error);
     if (record_.phase() == client::STARTING) {
         // Not known by its id: nothing was started, or it is destroyed by force now, before a new instance.
         // One lost start is nobody's fault; when they follow each other, the task kills its plugin: a failure
@@ -247,7 +247,9 @@ void TaskMachine::on(const task_event::RecoverFailed& failed) {
                 kLostStartsMax, failed.error);
             show(events::driver_failure(tick_.now_ns, message));
         }
-        if (!record_.kill() && !record_.interrupted() && again != record_.restart_requested())
+        // A kill or a shutdown already determines what follows. A pending restart keeps its kind.
+        const bool end_decided = stop_.kills() || stop_.for_shutdown();
+        if (!end_decided && again != stop_.restarts())
             request(again ? StopRequest::Restart : StopRequest::None);
         record_.set_start_failed(true);
         end_instance();
@@ -261,7 +263,7 @@ void TaskMachine::on(const task_event::RecoverFailed& failed) {
         return;
     }
     record_.set_last_error(failed.error);
-    if (!record_.interrupted()) show(events::restore_failed(tick_.now_ns, failed.error));
+    if (!stop_.for_shutdown()) show(events::restore_failed(tick_.now_ns, failed.error));
     show_state(kPending);
     record_.mutable_exit()->set_error(fmt::format("task was lost: {}", failed.error));
     end_instance();
@@ -270,7 +272,7 @@ void TaskMachine::on(const task_event::RecoverFailed& failed) {
 void TaskMachine::on(const task_event::RecoverRefused& refused) {
     if (link_ != Link::Recovering) return;
     // What was to end anyway is ended by force, as far as this plugin can.
-    if (record_.phase() != client::RUNNING || record_.kill() || record_.restart_requested())
+    if (record_.phase() != client::RUNNING || stop_.stops_instance())
         return on(task_event::RecoverFailed{refused.error});
     link_ = Link::Refused;
     set_problem(refused.error);
@@ -317,10 +319,9 @@ void TaskMachine::on(const task_event::Exited& exited) {
     link_ = Link::None;
     driver_problem_.reset();
     *record_.mutable_exit() = exited.exit;
-    // A shutdown may cause an exit indirectly, by stopping a task that this one works with.
-    if ((record_.phase() == client::STOPPING && record_.stop_delayed()) || record_.interrupted() ||
-        (shutting_down_ && !exited_earlier_))
-        record_.set_signalled(true);
+    // The kill signal is sent only once the shutdown delay is over. An earlier exit is the task's own.
+    const bool stop_sent = record_.phase() == client::STOPPING && record_.stop_delayed();
+    if (stop_sent || stop_.for_shutdown() || exit_during_shutdown()) record_.set_signalled(true);
     if (is_clean(exited.exit) && !record_.signalled() && !failed())
         record_.mutable_state()->set_end_cause(model::END_SUCCEEDED);
     show(events::terminated(tick_.now_ns, exited.exit));
@@ -339,7 +340,9 @@ void TaskMachine::end_instance() {
 void TaskMachine::on(const task_event::Destroyed&) {
     if (record_.phase() != client::EXITED) return;
     const bool lost = !record_.last_error().empty();
-    if (lost && !server_contacted_ && !record_.kill() && !record_.interrupted()) {
+    // After a kill or a shutdown, this agent starts no other instance.
+    const bool may_run_again = !stop_.kills() && !stop_.for_shutdown();
+    if (lost && may_run_again && !server_contacted_) {
         // Without a server nobody can say whether it was replaced meanwhile, so it must not run again yet.
         enter(client::LOST);
         show_state(kPending);
@@ -352,39 +355,59 @@ void TaskMachine::on(const task_event::Destroyed&) {
 
 void TaskMachine::decide() {
     const bool lost = !record_.last_error().empty();
-    if (start_forbidden_ && !succeeded() && (lost || record_.signalled())) request(StopRequest::Kill);
-    if (record_.kill()) return die();
-    if (record_.interrupted()) return end_for_shutdown();
+    // The instance did not end by itself, and a stopping allocation starts no other. It counts as killed, so
+    // that the restart policy does not fail the task.
+    const bool cut_short = !succeeded() && (lost || record_.signalled());
+    if (start_forbidden_ && cut_short) request(StopRequest::Kill);
+    if (stop_.kills()) return die();
+    if (stop_.for_shutdown()) return end_for_shutdown();
+
     record_.clear_last_error();
-    const auto requested = stop_request(record_);
-    const bool failure = record_.restart_counts();  // the task then starts when the policy says so
+    const StopRequest::Kind requested = stop_.kind();
+    const bool failure = stop_.counts_as_failure();
     request(StopRequest::None);
-    // It has done its work before a pause or a restart took effect.
+
+    // The task did its work before a pause or a restart took effect, and must not do it twice.
     const bool finished =
         succeeded() && !spec_.restart.on_success && (paused() || requested == StopRequest::Restart);
-    if (requested != StopRequest::None && !failure && !finished && !start_forbidden_) {
-        const bool retry_start = record_.start_failed();
-        if (shutting_down_) record_.set_awaits_server(true);
-        if (!retry_start && !paused() && !shutting_down_) show(events::restarting(tick_.now_ns, 0, ""));
-        show_state(kPending);
-        if (requested == StopRequest::RestartAll)
-            enter(client::WAITING);
-        else
-            begin_setup();
-        persist();
-        actions_.emplace_back(task_action::Report{});
-        return;
-    }
-    const bool success = !failure && !record_.start_failed() && is_clean(record_.exit());
-    if (!start_forbidden_ && ((shutting_down_ && !exited_earlier_) || (record_.signalled() && !failure))) {
+    // A requested restart uses none of the policy's attempts, unless it counts as a failure.
+    const bool bypasses_policy = requested != StopRequest::None && !failure;
+    if (bypasses_policy && !finished && !start_forbidden_) return restart_on_request(requested);
+
+    // The task was told to stop, but not for a fault of its own, so its exit code says nothing about its
+    // work.
+    const bool interrupted = exit_during_shutdown() || (record_.signalled() && !failure);
+    if (interrupted && !start_forbidden_) {
         show(events::interrupted(tick_.now_ns, spec_.requeue));
         return end_for_shutdown();
     }
+
+    const bool success = !failure && !record_.start_failed() && is_clean(record_.exit());
     const bool exit_unknown = record_.exit().exit_code() == -1 && !record_.exit().error().empty();
-    if ((lost || exit_unknown) && !success && !spec_.requeue && !record_.start_failed()) {
+    // The instance ran and may have done part of its work, which `requeue = false` forbids repeating.
+    const bool lost_while_running = (lost || exit_unknown) && !success && !record_.start_failed();
+    if (lost_while_running && !spec_.requeue) {
         show(events::not_requeued(tick_.now_ns, "The task was lost, for example in a reboot"));
         return die();
     }
+    apply_restart_policy(success);
+}
+
+void TaskMachine::restart_on_request(StopRequest::Kind requested) {
+    if (shutting_down_) record_.set_awaits_server(true);
+    // Repeating a lost start is no restart, and a pause or a shutdown postpones the next start.
+    const bool restarts_now = !record_.start_failed() && !paused() && !shutting_down_;
+    if (restarts_now) show(events::restarting(tick_.now_ns, 0, ""));
+    show_state(kPending);
+    if (requested == StopRequest::RestartAll)
+        enter(client::WAITING);
+    else
+        begin_setup();
+    persist();
+    actions_.emplace_back(task_action::Report{});
+}
+
+void TaskMachine::apply_restart_policy(bool success) {
     const EndKind end = record_.unrecoverable() ? EndKind::Unrecoverable
                         : success               ? EndKind::Success
                                                 : EndKind::Failure;
@@ -414,10 +437,10 @@ void TaskMachine::decide() {
 }
 
 void TaskMachine::die() {
-    if (record_.kill() && record_.phase() != client::DEAD)
+    if (stop_.kills() && record_.phase() != client::DEAD)
         show(events::killed(tick_.now_ns, record_.last_error()));
     enter(client::DEAD);
-    if (!record_.kill()) request(StopRequest::None);
+    if (!stop_.kills()) request(StopRequest::None);
     if (failed())
         record_.mutable_state()->set_end_cause(record_.state().end_cause() == model::END_INTERRUPTED
                                                    ? model::END_INTERRUPTED
@@ -460,6 +483,11 @@ void TaskMachine::on(const task_event::Abort& abort) {
 }
 
 // ---- helpers
+
+void TaskMachine::request(StopRequest::Kind kind) {
+    stop_ = StopRequest(kind);
+    stop_.store(record_);
+}
 
 void TaskMachine::show(model::TaskEvent event) {
     if (spec_.redact) events::redact(event, spec_.redact);

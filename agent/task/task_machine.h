@@ -257,6 +257,7 @@ class TaskMachine {
     TaskActions step(const TaskInput& input, Tick tick);
 
     const client::TaskRecord& record() const { return record_; }
+    StopRequest stop_request() const { return stop_; }
     const TaskSpec& spec() const { return spec_; }
     void set_spec(TaskSpec spec) { spec_ = std::move(spec); }
 
@@ -283,7 +284,7 @@ class TaskMachine {
 
  private:
     TaskMachine(TaskSpec spec, client::TaskRecord record)
-        : spec_(std::move(spec)), record_(std::move(record)) {}
+        : spec_(std::move(spec)), record_(std::move(record)), stop_(StopRequest::load(record_)) {}
 
     void on(const task_event::Restarted&);
     void on(const task_event::GateOpened&);
@@ -334,15 +335,22 @@ class TaskMachine {
     void stop_start();
     void end_instance();  // EXITED: report, store, destroy
     void decide();        // what follows EXITED
+    void restart_on_request(StopRequest::Kind requested);
+    void apply_restart_policy(bool success);
     void die();
-    bool stops_for_shutdown() const { return stop_request(record_) == StopRequest::Shutdown; }
-    void request(StopRequest stop) { set_stop_request(record_, stop); }
+    bool stops_for_shutdown() const { return stop_.kind() == StopRequest::Shutdown; }
+    // This agent will not run the task again. Unlike a restart, such a stop cancels a start in progress.
+    bool stop_is_final() const { return stop_.kills() || stops_for_shutdown(); }
+    void request(StopRequest::Kind kind);
     bool succeeded() const { return record_.state().end_cause() == model::END_SUCCEEDED; }
+    // A shutdown may cause an exit indirectly, by stopping a task that this one works with.
+    bool exit_during_shutdown() const { return shutting_down_ && !exited_earlier_; }
     void await_next_agent();
     void end_for_shutdown();
     void recover();
+    bool may_be_running() const;
     bool must_end() const;
-    bool may_abandon() const { return abandon_allowed_ && record_.kill(); }
+    bool may_abandon() const { return abandon_allowed_ && stop_.kills(); }
     bool delay_forced_end(Retry retry);
     void force_end(const std::string& error);
     void set_problem(const std::string& error);
@@ -353,6 +361,7 @@ class TaskMachine {
 
     TaskSpec spec_;
     client::TaskRecord record_;
+    StopRequest stop_;  // changed only by request(), which stores it in the record
 
     // Not stored: what is under way in this process.
     enum class Link { None, Recovering, Attached, AwaitingDriver, Refused, Unreachable };

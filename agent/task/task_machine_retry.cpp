@@ -38,7 +38,7 @@ void TaskMachine::recover() {
 }
 
 bool TaskMachine::must_end() const {
-    return record_.kill() || record_.restart_requested() || record_.phase() == client::STOPPING;
+    return stop_.stops_instance() || record_.phase() == client::STOPPING;
 }
 
 // ---- finding
@@ -59,7 +59,7 @@ void TaskMachine::on(const task_event::Unreachable& unreachable) {
     const std::string_view summary = "Cannot tell yet whether the task exists";
     if (record_.phase() == client::SETUP) {
         setup_running_ = false;
-        if (record_.kill()) return die();
+        if (stop_.kills()) return die();
         if (shutting_down_) return await_next_agent();
     } else if (link_ != Link::Recovering) {
         return;
@@ -119,7 +119,7 @@ void TaskMachine::force_end(const std::string& error) {
     if (record_.phase() == client::STARTING) {
         record_.set_start_failed(true);
     } else {
-        if (record_.phase() == client::RUNNING && record_.kill())
+        if (record_.phase() == client::RUNNING && stop_.kills())
             show(events::killing(tick_.now_ns, "", spec_.kill_timeout_ns));
         record_.set_last_error(fmt::format("failed to stop task: {}", error));
     }
@@ -143,7 +143,7 @@ void TaskMachine::on(const task_event::DestroyFailed& failed) {
         show(events::driver_message(
             tick_.now_ns, fmt::format("Not cleaned up{}; the agent keeps trying in the background: {}",
                                       exited ? "" : ", and may still run", failed.error)));
-        if (record_.kill() && !exited) record_.set_last_error("the task may still run: " + failed.error);
+        if (stop_.kills() && !exited) record_.set_last_error("the task may still run: " + failed.error);
         actions_.emplace_back(task_action::Abandon{record_.task_id(), problem_->error});
         return;
     }
@@ -154,7 +154,7 @@ void TaskMachine::on(const task_event::DestroyFailed& failed) {
 }
 
 void TaskMachine::on(const task_event::AllowAbandon&) {
-    if (!std::exchange(abandon_allowed_, true) && record_.kill()) hurry_retry();
+    if (!std::exchange(abandon_allowed_, true) && stop_.kills()) hurry_retry();
 }
 
 // ---- retrying
@@ -165,7 +165,7 @@ void TaskMachine::hurry_retry() {
         actions_.emplace_back(task_action::ArmTimer{0});
     else if (link_ == Link::AwaitingDriver && may_abandon())
         actions_.emplace_back(task_action::ArmTimer{kGraceNs});
-    else if (link_ == Link::Recovering && record_.phase() == client::STARTING && record_.kill())
+    else if (link_ == Link::Recovering && record_.phase() == client::STARTING && stop_.kills())
         // RecoverTask waits for a start that an earlier agent requested, so that must be cancelled.
         actions_.emplace_back(task_action::ArmTimer{kRecoverBeforeCancelNs});
 }

@@ -7,9 +7,13 @@
 
 namespace drover::agent {
 
+// A recovered instance that has already exited stays in RUNNING until WaitTask reports its exit.
+bool TaskMachine::may_be_running() const {
+    return holds_instance() && record_.phase() != client::EXITED && !exited_earlier_;
+}
+
 bool TaskMachine::interruptible() const {
-    return holds_instance() && record_.phase() != client::EXITED && !record_.kill() &&
-           !stops_for_shutdown() && !exited_earlier_;
+    return may_be_running() && !stop_is_final();
 }
 
 void TaskMachine::on(const task_event::NodeShutdown&) {
@@ -19,8 +23,7 @@ void TaskMachine::on(const task_event::NodeShutdown&) {
 }
 
 void TaskMachine::on(const task_event::Interrupt& interrupt) {
-    if (holds_instance() && record_.phase() != client::EXITED && !exited_earlier_)
-        record_.set_signalled(true);
+    if (may_be_running()) record_.set_signalled(true);
     if (interruptible()) {
         show(events::interrupted(tick_.now_ns, spec_.requeue));
         request(StopRequest::Shutdown);
@@ -28,7 +31,7 @@ void TaskMachine::on(const task_event::Interrupt& interrupt) {
         stop_when_possible();
         if (record_.phase() == client::STARTING && link_ == Link::None) stop_start();
     }
-    if (interrupt.no_shutdown_delay && (record_.kill() || stops_for_shutdown())) skip_shutdown_delay();
+    if (interrupt.no_shutdown_delay && stop_is_final()) skip_shutdown_delay();
 }
 
 void TaskMachine::end_for_shutdown() {

@@ -26,7 +26,7 @@ void TaskMachine::on(const task_event::Preempted&) {
 
 void TaskMachine::on(const task_event::Kill& kill) {
     if (record_.phase() == client::DEAD) return;
-    if (record_.kill()) {
+    if (stop_.kills()) {
         if (kill.no_shutdown_delay) skip_shutdown_delay();
         return;
     }
@@ -71,8 +71,9 @@ void TaskMachine::on(const task_event::Kill& kill) {
 void TaskMachine::on(const task_event::Restart& restart) {
     const auto phase = record_.phase();
     const bool ended = phase == client::DELAY || (phase == client::DEAD && restart.all);
-    if (start_forbidden_ || (!ended && (phase != client::RUNNING || record_.kill() || record_.interrupted())))
-        return;
+    // A restart must not replace a kill or a shutdown, or the task would start again.
+    const bool restartable = phase == client::RUNNING && !stop_.kills() && !stop_.for_shutdown();
+    if (start_forbidden_ || !(ended || restartable)) return;
     show(events::restart_signaled(tick_.now_ns, restart.reason));
     if (restart.counts && !ended)
         request(restart.all ? StopRequest::RestartAllAsFailure : StopRequest::RestartAsFailure);
@@ -88,21 +89,22 @@ void TaskMachine::on(const task_event::Restart& restart) {
 }
 
 void TaskMachine::on(const task_event::Pause& pause) {
-    if (dead() || record_.kill()) return;
+    if (dead() || stop_.kills()) return;
     record_.mutable_state()->set_paused(pause.state);
     show(paused() ? events::pausing(tick_.now_ns, pause.message)
                   : events::resuming(tick_.now_ns, pause.message));
     const auto phase = record_.phase();
-    if (paused() && (phase == client::STARTING || phase == client::RUNNING) &&
-        stop_request(record_) == StopRequest::None)
-        request(StopRequest::Restart);
+    // Any other request ends the instance too, and the pause then holds back the next start.
+    const bool keeps_running =
+        (phase == client::STARTING || phase == client::RUNNING) && stop_.kind() == StopRequest::None;
+    if (paused() && keeps_running) request(StopRequest::Restart);
     stop_when_possible();
 }
 
 // A task that is to begin again is stopped at once if it can be. Else the record says so, until it has
 // started or its driver is back.
 void TaskMachine::stop_when_possible() {
-    if (record_.phase() == client::RUNNING && record_.restart_requested()) {
+    if (record_.phase() == client::RUNNING && stop_.restarts()) {
         if (link_ == Link::Attached) return begin_stop();
         if (link_ == Link::Refused) return end_instance();
     }
@@ -117,9 +119,9 @@ void TaskMachine::begin_stop() {
     const bool first = record_.phase() != client::STOPPING;
     enter(client::STOPPING);
     stop_attempts_ = 0;
-    if (first && record_.kill()) show(events::killing(tick_.now_ns, "", spec_.kill_timeout_ns));
+    if (first && stop_.kills()) show(events::killing(tick_.now_ns, "", spec_.kill_timeout_ns));
     // A task that is restarted for a failed check gets no requests anyway.
-    const bool delay = spec_.shutdown_delay_ns > 0 && (record_.kill() || !record_.restart_counts());
+    const bool delay = spec_.shutdown_delay_ns > 0 && (stop_.kills() || !stop_.counts_as_failure());
     record_.set_stop_delayed(!delay || record_.no_shutdown_delay());
     if (delay && first) {
         show(record_.no_shutdown_delay()
@@ -157,18 +159,21 @@ void TaskMachine::send_stop() {
 
 // Again and again: the driver may not have heard of the start yet.
 void TaskMachine::stop_start() {
-    actions_.emplace_back(task_action::StopStart{record_.task_id(), spec_.kill_timeout_ns, spec_.kill_signal});
+    actions_.emplace_back(
+        task_action::StopStart{record_.task_id(), spec_.kill_timeout_ns, spec_.kill_signal});
     actions_.emplace_back(task_action::ArmTimer{kStopRetryNs});
 }
 
 void TaskMachine::on(const task_event::TimerFired&) {
     if (retry_failed_call()) return;
     const bool stop_due = !record_.stop_delayed() || stop_attempts_ > 0;
+    // A start is in flight: this agent's, or an earlier agent's that RecoverTask waits for.
+    const bool starting =
+        record_.phase() == client::STARTING && (link_ == Link::None || link_ == Link::Recovering);
     if (record_.phase() == client::DELAY) {
         begin_setup();
         persist();
-    } else if (record_.phase() == client::STARTING && (record_.kill() || stops_for_shutdown()) &&
-               (link_ == Link::None || link_ == Link::Recovering)) {
+    } else if (starting && stop_is_final()) {
         stop_start();
     } else if (record_.phase() == client::STOPPING && link_ == Link::Attached && stop_due) {
         const bool first = !record_.stop_delayed();

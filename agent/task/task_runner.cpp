@@ -271,7 +271,8 @@ void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
                                   required_isolation(alloc_->isolation()) != Isolation::Privileged;
     if ((capabilities.dynamic_workload_users || isolated_by_user) && task_->user().empty() && !user_) {
         auto taken = deps_.users.take(tick().random);
-        if (!taken) return setup_failed(events::setup_failure(unix_now(), taken.error().message()), Retry::Yes);
+        if (!taken)
+            return setup_failed(events::setup_failure(unix_now(), taken.error().message()), Retry::Yes);
         user_.emplace(std::move(*taken));
     }
     hook_context_ = std::make_shared<TaskContext>(make_context(std::move(capabilities)));
@@ -298,7 +299,7 @@ void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
                          : events::setup_failure(unix_now(), message),
                      status.error().retry());
     });
-    if (machine_->record().kill()) hooks_->cancel();  // it came while there were no hooks to hear it
+    if (stop_request().kills()) hooks_->cancel();  // it came while there were no hooks to hear it
 }
 
 void TaskRunner::decode_config() {
@@ -333,7 +334,8 @@ void TaskRunner::perform(const task_action::StartTask& action) {
     logs_drained_ = true;  // unless it starts: Destroy looks again
     if (!found) return input(task_event::StartFailed{found.error().message(), Retry::No, false});
     // The stop arrived while the task's ID was being stored.
-    if (record().kill()) return input(task_event::StartFailed{"the task was stopped", Retry::No, false});
+    if (stop_request().kills())
+        return input(task_event::StartFailed{"the task was stopped", Retry::No, false});
     config_.id = action.task_id;
     connect_tries_ = 0;
     if (const auto& given = config_.resources.linux_resources; given.cpuset_cpus.empty())

@@ -76,8 +76,8 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void input(const TaskInput& event);
     void update(std::shared_ptr<const model::Allocation> alloc);  // in place; also before begin_*()
 
-    // `done` once the driver has answered; FailedPrecondition when it does not run, Unavailable while its plugin is
-    // away.
+    // `done` once the driver has answered; FailedPrecondition when it does not run, Unavailable while its
+    // plugin is away.
     void signal(const std::string& signal, const std::string& reason,
                 std::function<void(Status)> done) override;
     // Signals all the task's processes, and stores `key` under kWarningStateKey once the driver has
@@ -110,6 +110,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     Strand strand() const override { return strand_; }
     const std::shared_ptr<TaskContext>& context() const override { return hook_context_; }
     const client::TaskRecord& record() const override { return machine_->record(); }
+    StopRequest stop_request() const override { return machine_->stop_request(); }
     void emit_event(model::TaskEvent event) override;
     void add_usage(const model::RunUsage& more) override { input(task_event::Used{more}); }
     int64_t deadline() const override { return deadline_ ? deadline_() : 0; }
@@ -223,10 +224,10 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     std::shared_ptr<TaskContext> hook_context_;  // of the start under way; later only if a hook goes on
     bool hooks_left_ = false;  // they have begun something, here or in an agent before, and not ended it
     std::vector<LifecycleHook::Done> stop_waiting_;
-    sdk::TaskConfig config_;       // of the next start, made by the hooks
+    sdk::TaskConfig config_;                  // of the next start, made by the hooks
     std::shared_ptr<const void> api_socket_;  // of the last one, until the task is dead
-    bool logs_drained_ = false;    // after the last exit: nothing is left in the FIFOs
-    bool releasing_ = false;       // a start that comes meanwhile waits
+    bool logs_drained_ = false;               // after the last exit: nothing is left in the FIFOs
+    bool releasing_ = false;                  // a start that comes meanwhile waits
     bool setup_waits_ = false;
     std::shared_ptr<void> permit_;   // from StartLimiter, held during a start
     const char* awaited_ = nullptr;  // null unless the task is starting
@@ -243,7 +244,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     int connect_tries_ = 0;
     bool absence_told_ = false;  // that its driver is not installed any more
     int recover_deaths_ = 0;     // since the last answer to RecoverTask
-    uint64_t refused_by_ = 0;  // the generation that could not take the task over
+    uint64_t refused_by_ = 0;    // the generation that could not take the task over
     boost::asio::steady_timer timer_;
     uint64_t timer_serial_ = 0;
     boost::asio::steady_timer retry_timer_;
@@ -253,7 +254,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     std::optional<sdk::TaskStats> sample_;
     std::vector<std::function<void(Result<sdk::TaskStats>)>> stats_waiting_;
     boost::asio::steady_timer stats_timer_{strand_};
-    bool stats_silent_ = false;  // the open stream has given nothing in all the time it had
+    bool stats_silent_ = false;    // the open stream has given nothing in all the time it had
     int64_t stats_wanted_at_ = 0;  // mono
     sdk::TaskStorage stored_;
 };

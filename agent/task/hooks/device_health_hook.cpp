@@ -54,7 +54,7 @@ class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_f
     }
 
     void poll() {
-        if (control_.record().kill()) watching_ = false;
+        if (control_.stop_request().kills()) watching_ = false;
         for (const auto& devices : given_.devices()) {
             const auto fault = watching_ ? device_fault_(devices) : "";
             if (fault.empty()) continue;

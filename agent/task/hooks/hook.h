@@ -14,6 +14,7 @@
 #include "agent/common/lifecycle_hook.h"
 #include "agent/common/strand.h"
 #include "agent/task/env.h"
+#include "agent/task/stop_request.h"
 #include "base/result.h"
 #include "drover/device.h"
 #include "drover/exec.h"
@@ -105,6 +106,7 @@ class TaskControl {
     // `config` is empty.
     virtual const std::shared_ptr<TaskContext>& context() const = 0;
     virtual const client::TaskRecord& record() const = 0;
+    virtual StopRequest stop_request() const = 0;
     virtual void emit_event(model::TaskEvent event) = 0;
     virtual void add_usage(const model::RunUsage& more) = 0;
     virtual int64_t deadline() const = 0;  // of the current time limit, in Unix ns; 0 without one

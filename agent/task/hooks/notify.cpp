@@ -17,7 +17,7 @@ void notify_task(TaskControl& control, const TaskStore& store, std::weak_ptr<Lif
                  const TaskChange& change) {
     if (control.record().phase() != client::RUNNING) return;
     if (change.mode == "restart") {
-        if (!control.record().restart_requested()) control.restart(change.reason, false);
+        if (!control.stop_request().restarts()) control.restart(change.reason, false);
         return;
     }
     auto done = callback_on(

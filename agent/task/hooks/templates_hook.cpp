@@ -332,7 +332,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         if (!is_restart_due()) control_.set_hook_state(kTemplatesHook, "restart");
     }
     void perform(const watch_action::Restart&) {
-        if (control_.record().restart_requested()) return;
+        if (control_.stop_request().restarts()) return;
         note_restart();
         if (!model::uses_rolling_restart(*context_->group)) return control_.restart(kRestartReason, false);
         if (permit_ == Permit::None) request_permit();

@@ -98,7 +98,7 @@ bool Client::kill_agent() {
     // it.
     for (const auto& [id, stored] : store)
         for (const auto& [task, record] : stored.tasks)
-            if (shutting_down_ && agent::stop_request(record) == agent::StopRequest::Shutdown)
+            if (shutting_down_ && agent::StopRequest::load(record).kind() == agent::StopRequest::Shutdown)
                 for (auto& process : ledger.attempts.at(id).processes)
                     process.told_to_stop |= process.running && process.task == task;
     runners.clear();

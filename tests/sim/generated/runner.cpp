@@ -157,7 +157,7 @@ void Runner::await_handover(const model::Allocation& current) {
 void Runner::await_volume(const std::string& task) {
     after(700 * kMillisecond, [this, task] {
         const bool waits = task == "main" && !attempt.group().volumes().empty() && client_.volume_hangs() &&
-                           !tasks_.at(task).machine.record().kill();
+                           !tasks_.at(task).machine.stop_request().kills();
         waits ? await_volume(task) : input(task, task_event::SetupDone{});
     });
 }
@@ -189,7 +189,8 @@ void Runner::check_shutdown(int64_t began_at) {
     const auto* process = is_requeued_run && tasks_.contains("main") ? find_process("main") : nullptr;
     if (!process || !process->told_to_stop || process->ended_at <= began_at) return;
     const auto& main = tasks_.at("main").machine;
-    if (main.record().kill()) return;  // it had another cause to end, such as a stop or a failed device
+    if (main.stop_request().kills())
+        return;  // it had another cause to end, such as a stop or a failed device
     attempt.shut_down = model::recovers_together(attempt.alloc->job(), group.name());
     if (!group.gang().empty()) return;
     client_.ledger.check("a shutdown keeps a requeued run's files", !main.dead(), describe(attempt));
