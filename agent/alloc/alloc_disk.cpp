@@ -48,7 +48,7 @@ void AllocRunner::start_measuring_disk() {
     run_on(deps_.removal_pool, [dir = dir_, sum, parts] { sum->directory = dir.usage(); });
     if (disk_use().isolation == Isolation::Restricted) return;  // its file system holds everything
     for (const auto& [name, task] : tasks_)
-        task->disk_usage([sum, parts](sdk::TaskStorage stored) {
+        task->stats().disk_usage([sum, parts](sdk::TaskStorage stored) {
             sum->drivers = sum->drivers + FileUsage{stored.bytes, stored.inodes};
         });
 }

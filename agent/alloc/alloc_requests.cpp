@@ -139,7 +139,7 @@ void AllocRunner::stats(const std::string& task, std::function<void(Result<Sampl
             std::lock_guard lock(all->mutex);
             ++all->open;
         }
-        runner->stats([all, one_less, name = name](Result<sdk::TaskStats> sample) {
+        runner->stats().sample([all, one_less, name = name](Result<sdk::TaskStats> sample) {
             if (sample) {
                 std::lock_guard lock(all->mutex);
                 all->samples[name] = std::move(*sample);
@@ -158,7 +158,7 @@ void AllocRunner::driver_event(const sdk::TaskEvent& event) {
 
 void AllocRunner::check_oom_kills() {
     if (terminal() || detached_) return;
-    for (const auto& [name, task] : tasks_) task->check_oom_kills();
+    for (const auto& [name, task] : tasks_) task->stats().check_oom_kills();
 }
 
 void AllocRunner::log_disk_full(const std::string& task, const std::string& message) {

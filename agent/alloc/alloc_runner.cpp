@@ -152,7 +152,7 @@ void AllocRunner::perform(const alloc_action::SendToTask& action) {
 }
 
 void AllocRunner::perform(const alloc_action::WarnTask& action) {
-    tasks_.at(action.task)->warn(action.signal, action.reason, action.key);
+    tasks_.at(action.task)->signaller().warn(action.signal, action.reason, action.key);
 }
 
 void AllocRunner::perform(const alloc_action::ArmTimer& action) {
@@ -198,7 +198,7 @@ void AllocRunner::perform(const alloc_action::StopHooks&) {
                                                   self.input(alloc_event::HooksStopped{error_text(status)});
                                               })](void*) mutable { next(std::move(*failed)); });
     for (auto& [name, task] : tasks_)
-        task->stop_hooks([last, failed](Status status) {
+        task->hooks().stop([last, failed](Status status) {
             if (!status) *failed = std::move(status);
         });
 }

@@ -28,7 +28,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     // Shared by all allocation runners, which it must outlive. Every member is thread-safe.
     struct Deps {
         std::vector<AllocHook> hooks;  // in order
-        TaskRunner::Deps tasks;        // passed on to the task runners
+        TaskDeps tasks;                // passed on to the task runners
         boost::asio::io_context& io;
         boost::asio::thread_pool& pool;          // for blocking work
         boost::asio::thread_pool& removal_pool;  // deleting millions of files must not delay any task

@@ -27,6 +27,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup fingerprint tem
   agent_csi agent_common agent_task_machine agent_store agent_allocdir agent_logs agent_services agent_templates
   agent_devices agent_volumes LIBS drover_adopt drover_sdk_process
   SRCS
+    driver_watch.cpp
     env.cpp
     hooks/adoption_hook.cpp
     hooks/api_socket_hook.cpp
@@ -59,6 +60,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup fingerprint tem
     hooks/validate_hook.cpp
     hooks/volumes_hook.cpp
     leftover_store.cpp
+    managed_task.cpp
     prefetch.cpp
     reserved_devices.cpp
     shared_cores.cpp
@@ -66,19 +68,19 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup fingerprint tem
     sign_identity.cpp
     start_environment.cpp
     start_limiter.cpp
-    task_control.cpp
+    start_progress.cpp
+    task_cleanup.cpp
+    task_context_builder.cpp
     task_cores.cpp
-    task_end.cpp
+    task_destroyer.cpp
     task_hooks.cpp
     task_reaper.cpp
-    task_recover.cpp
+    task_recovery.cpp
     task_runner.cpp
     task_scope.cpp
-    task_start_failure.cpp
+    task_signaller.cpp
+    task_starter.cpp
     task_stats.cpp
-    task_stop.cpp
-    task_waits.cpp
-    task_warning.cpp
 )
 target_include_directories(drover_agent_task PUBLIC ${CMAKE_SOURCE_DIR}/plugin-sdk/include)
 drover_test(NAME agent_env PCH FULL DEPS agent_task

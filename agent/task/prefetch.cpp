@@ -65,7 +65,7 @@ Status classify_prefetch(const Status& pulled, bool overridable, bool uses_old_s
 }
 
 // Returns the names and environment of a task that has an image, as the first hook would.
-Result<TaskContext> prefetch_context(const TaskRunner::Deps& deps,
+Result<TaskContext> prefetch_context(const TaskDeps& deps,
                                      const std::shared_ptr<const model::Allocation>& alloc,
                                      const std::string& name) {
     const auto* group = alloc ? model::find_group(alloc->job(), alloc->task_group()) : nullptr;
@@ -127,7 +127,7 @@ void inherit_runtime_variables(const SecretStore& store, const TaskContext& old,
 
 }  // namespace
 
-void prefetch_task(const TaskRunner::Deps& deps, const TaskPrefetch& prefetch, const Done<void>& done) {
+void prefetch_task(const TaskDeps& deps, const TaskPrefetch& prefetch, const Done<void>& done) {
     auto made = prefetch_context(deps, prefetch.replacement, prefetch.task);
     if (!made) return done(std::move(made).error());
     const auto context = std::make_shared<TaskContext>(std::move(*made));
