@@ -2,11 +2,13 @@
 // The lifecycle of one allocation as a pure state machine: step(event, tasks, now) returns actions.
 // AllocRunner performs them on the allocation's strand and feeds the results back as events.
 //
+// clang-format off
 //   WAITING -Begin-> STORING -> BUILDING -> SETUP -HooksReady-> LIVE
 //                                                                | all tasks are dead
 //            GONE <- REMOVING <-Destroy- ENDED <-HooksStopped- ENDING
 //                                          ^                     | a hook fails to stop
 //                                          +---retry succeeds- STUCK
+// clang-format on
 //
 // An allocation that fails its setup or is stopped early still enters LIVE, where its tasks end unstarted
 // with an event that gives the reason.

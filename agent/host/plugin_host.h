@@ -58,11 +58,22 @@ struct PluginHostOptions {
 // <directory of the executable>/../lib/drover/plugins
 std::string bundled_plugin_dir_of_this_binary();
 
-//            launched          SetConfig done
-//  Starting ----------------> Starting ---------> Healthy --(exits, hangs)--> BackingOff --(delay)-->
-//  Starting Reattaching --(the recorded process is ours and answers)--> Healthy;  --(anything off)-->
-//  Failed: refused by the host (no common version, bad config, blocked by a denylist); tried again only when
-//  an operator asks (restart, reload). Any state --(restart, reload of another file or block)--> Starting.
+// clang-format off
+//                    launched and configured              exits or hangs
+//   +-> Starting ------------------------------> Healthy ----------------> BackingOff --+
+//   |    |    ^                                     ^                                   |
+//   |    |    | it is gone or outdated              | it is ours, and responds          |
+//   |    |    +------------ Reattaching ------------+                                   |
+//   |    |                       ^                                                      |
+//   |    +-----------------------+ an earlier agent recorded a process                  |
+//   |                                                                                   |
+//   +------------------------------------ after the backoff ----------------------------+
+// clang-format on
+//
+// A failure in Starting or Reattaching also leads to BackingOff. It leads to Failed if the host refuses the
+// plugin: for no common API version, an invalid config, or a denylist. Only an operator's restart or reload
+// leaves Failed. A restart, or a reload with another file or config, leads from any state to Starting.
+// Stopped follows the plugin's removal, the host's shutdown, or a device plugin's report of no devices.
 enum class PluginState { Starting, Reattaching, Healthy, BackingOff, Failed, Stopped };
 std::string_view plugin_state_name(
     PluginState state);  // "starting", "reattaching", "healthy", "backing off", "failed", "stopped"

@@ -3,12 +3,26 @@
 // its strand and feeds back what came of them. No clock, thread, file or randomness in here; after a restart
 // of the agent the stored record is loaded and step(Restarted) goes on from there.
 //
-//   WAITING -gate-> SETUP -hooks done-> STARTING -started-> RUNNING -kill, restart-> STOPPING
-//      ^              ^  failed \          | failed  \         | exit                  | exit
-//      |              |          v         v          \        v                       v
-//      |              +--timer-- DELAY <- EXITED <-----+---- EXITED (destroy, then the restart policy, or
-//      DEAD) |                                     ^         \ nobody knows it any more
-//      +- operator's restart of all          +-server- LOST
+// clang-format off
+//            GateOpened         SetupDone            Started           stop request
+//   WAITING -----------> SETUP ----------> STARTING --------> RUNNING -------------> STOPPING
+//      ^                 ^ ^ |                |                  |                      |
+//      |           timer | | | SetupFailed    | StartFailed      | Exited,              | Exited,
+//      |                 | | |                |                  | RecoverFailed        | forced end
+//      |             DELAY | +----------------+------> EXITED <--+----------------------+
+//      |                 ^ |                            |  |
+//      | restart  policy | | requested        Destroyed |  | Destroyed, if the task was lost
+//      | of all          | | restart                    |  | and no server has responded yet
+//      |                 | |                            v  +------------------------> LOST
+//      +-----------------+-+---------------------- decide() <---- ServerContact ------+
+//                                                       |
+//                                                       | killed, finished, or out of attempts
+//                                                       v
+//                                                      DEAD
+// clang-format on
+//
+// A kill leads directly to DEAD from WAITING, SETUP, DELAY and LOST, where no instance exists. A restart in
+// DELAY, and a restart of all tasks in DEAD, go through decide() again.
 //
 // A paused task ends as for a restart, and goes back to WAITING wherever it would begin again. So does a
 // task that its node's shutdown interrupts.
