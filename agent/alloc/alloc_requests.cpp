@@ -47,7 +47,7 @@ Status AllocRunner::pause(const std::string& task, std::optional<bool> paused) {
     if (runner.task().lifecycle().hook() == "poststop")
         return make_error(Code::InvalidArgument, "task {:?} is a poststop task, which cannot be paused",
                           task);
-    if (runner.machine().dead() || runner.machine().record().kill())
+    if (runner.machine().dead() || runner.machine().stop_request().kills())
         return make_error(Code::InvalidArgument, "task {:?} has ended, or is about to", task);
     input(alloc_event::Pause{task, paused});
     return {};
@@ -139,7 +139,7 @@ void AllocRunner::stats(const std::string& task, std::function<void(Result<Sampl
             std::lock_guard lock(all->mutex);
             ++all->open;
         }
-        runner->stats([all, one_less, name = name](Result<sdk::TaskStats> sample) {
+        runner->stats().sample([all, one_less, name = name](Result<sdk::TaskStats> sample) {
             if (sample) {
                 std::lock_guard lock(all->mutex);
                 all->samples[name] = std::move(*sample);
@@ -158,7 +158,7 @@ void AllocRunner::driver_event(const sdk::TaskEvent& event) {
 
 void AllocRunner::check_oom_kills() {
     if (terminal() || detached_) return;
-    for (const auto& [name, task] : tasks_) task->check_oom_kills();
+    for (const auto& [name, task] : tasks_) task->stats().check_oom_kills();
 }
 
 void AllocRunner::log_disk_full(const std::string& task, const std::string& message) {

@@ -3,12 +3,26 @@
 // its strand and feeds back what came of them. No clock, thread, file or randomness in here; after a restart
 // of the agent the stored record is loaded and step(Restarted) goes on from there.
 //
-//   WAITING -gate-> SETUP -hooks done-> STARTING -started-> RUNNING -kill, restart-> STOPPING
-//      ^              ^  failed \          | failed  \         | exit                  | exit
-//      |              |          v         v          \        v                       v
-//      |              +--timer-- DELAY <- EXITED <-----+---- EXITED (destroy, then the restart policy, or
-//      DEAD) |                                     ^         \ nobody knows it any more
-//      +- operator's restart of all          +-server- LOST
+// clang-format off
+//            GateOpened         SetupDone            Started           stop request
+//   WAITING -----------> SETUP ----------> STARTING --------> RUNNING -------------> STOPPING
+//      ^                 ^ ^ |                |                  |                      |
+//      |           timer | | | SetupFailed    | StartFailed      | Exited,              | Exited,
+//      |                 | | |                |                  | RecoverFailed        | forced end
+//      |             DELAY | +----------------+------> EXITED <--+----------------------+
+//      |                 ^ |                            |  |
+//      | restart  policy | | requested        Destroyed |  | Destroyed, if the task was lost
+//      | of all          | | restart                    |  | and no server has responded yet
+//      |                 | |                            v  +------------------------> LOST
+//      +-----------------+-+---------------------- decide() <---- ServerContact ------+
+//                                                       |
+//                                                       | killed, finished, or out of attempts
+//                                                       v
+//                                                      DEAD
+// clang-format on
+//
+// A kill leads directly to DEAD from WAITING, SETUP, DELAY and LOST, where no instance exists. A restart in
+// DELAY, and a restart of all tasks in DEAD, go through decide() again.
 //
 // A paused task ends as for a restart, and goes back to WAITING wherever it would begin again. So does a
 // task that its node's shutdown interrupts.
@@ -257,6 +271,7 @@ class TaskMachine {
     TaskActions step(const TaskInput& input, Tick tick);
 
     const client::TaskRecord& record() const { return record_; }
+    StopRequest stop_request() const { return stop_; }
     const TaskSpec& spec() const { return spec_; }
     void set_spec(TaskSpec spec) { spec_ = std::move(spec); }
 
@@ -283,7 +298,7 @@ class TaskMachine {
 
  private:
     TaskMachine(TaskSpec spec, client::TaskRecord record)
-        : spec_(std::move(spec)), record_(std::move(record)) {}
+        : spec_(std::move(spec)), record_(std::move(record)), stop_(StopRequest::load(record_)) {}
 
     void on(const task_event::Restarted&);
     void on(const task_event::GateOpened&);
@@ -334,15 +349,22 @@ class TaskMachine {
     void stop_start();
     void end_instance();  // EXITED: report, store, destroy
     void decide();        // what follows EXITED
+    void restart_on_request(StopRequest::Kind requested);
+    void apply_restart_policy(bool success);
     void die();
-    bool stops_for_shutdown() const { return stop_request(record_) == StopRequest::Shutdown; }
-    void request(StopRequest stop) { set_stop_request(record_, stop); }
+    bool stops_for_shutdown() const { return stop_.kind() == StopRequest::Shutdown; }
+    // This agent will not run the task again. Unlike a restart, such a stop cancels a start in progress.
+    bool stop_is_final() const { return stop_.kills() || stops_for_shutdown(); }
+    void request(StopRequest::Kind kind);
     bool succeeded() const { return record_.state().end_cause() == model::END_SUCCEEDED; }
+    // A shutdown may cause an exit indirectly, by stopping a task that this one works with.
+    bool exit_during_shutdown() const { return shutting_down_ && !exited_earlier_; }
     void await_next_agent();
     void end_for_shutdown();
     void recover();
+    bool may_be_running() const;
     bool must_end() const;
-    bool may_abandon() const { return abandon_allowed_ && record_.kill(); }
+    bool may_abandon() const { return abandon_allowed_ && stop_.kills(); }
     bool delay_forced_end(Retry retry);
     void force_end(const std::string& error);
     void set_problem(const std::string& error);
@@ -353,6 +375,7 @@ class TaskMachine {
 
     TaskSpec spec_;
     client::TaskRecord record_;
+    StopRequest stop_;  // changed only by request(), which stores it in the record
 
     // Not stored: what is under way in this process.
     enum class Link { None, Recovering, Attached, AwaitingDriver, Refused, Unreachable };
