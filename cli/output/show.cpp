@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "cli/output/format.h"
 #include "model/next_launch.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -160,8 +161,9 @@ namespace {
 // "memory: 512 MB requested, 310 MB free on the best of 4 nodes"
 std::string shortage_text(const model::Shortage& shortage) {
     const auto& what = shortage.what();
+    const bool is_constraint = model::shortage_kind(shortage) == model::ShortageKind::Constraint;
     if (shortage.asked() == 0)
-        return fmt::format("{}: {}{}", what, what.starts_with("${") ? "found " : "",
+        return fmt::format("{}: {}{}", what, is_constraint ? "found " : "",
                            join({shortage.found().begin(), shortage.found().end()}, ", "));
     const auto unit = shortage.unit().empty() ? "" : " " + shortage.unit();
     auto text = fmt::format(
@@ -183,9 +185,10 @@ std::string metrics_text(const model::AllocationMetric& metrics, bool scores, st
     };
     auto sorted = [](const auto& map) { return std::map<std::string, int64_t>(map.begin(), map.end()); };
     // A group that has room itself and waits for its gang was not looked at.
-    const bool for_gang = metrics.shortages_size() == 1 && metrics.shortages(0).what().starts_with("gang ");
-    const bool for_restore =
-        metrics.shortages_size() == 1 && metrics.shortages(0).what() == "snapshot restore";
+    const auto only = metrics.shortages_size() == 1 ? model::shortage_kind(metrics.shortages(0))
+                                                    : model::ShortageKind::Other;
+    const bool for_gang = only == model::ShortageKind::Gang,
+               for_restore = only == model::ShortageKind::Restore;
     if (metrics.nodes_evaluated() == 0 && !for_gang && !for_restore)
         line("No nodes were eligible for evaluation");
     for (const auto& [datacenter, count] : sorted(metrics.nodes_available()))

@@ -39,6 +39,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     run_schedule.cpp
     server_fields.cpp
     service_lookup.cpp
+    shortages.cpp
     status.cpp
     template_restart.cpp
     time_zone.cpp
@@ -71,6 +72,7 @@ drover_test(NAME model PCH FULL LABEL golden DEPS model
     own_fields_test.cpp
     readable_test.cpp
     run_schedule_test.cpp
+    shortages_test.cpp
     validate_microvm_test.cpp
 )
 # The same library without protobuf's internals, as other protobuf versions build it (protobuf_version.h).

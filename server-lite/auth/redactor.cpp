@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/auth/redactor.h"
 
+#include "model/shortages.h"
+
 namespace drover::server {
 
 const Caller* Redactor::caller() const {
@@ -30,7 +32,8 @@ bool Redactor::can_read_nodes() const {
 void Redactor::redact_nodes(model::Evaluation& eval) const {
     if (eval.failed_tg_allocs().empty() || can_read_nodes()) return;
     const auto about_nodes = [](const auto& shortage) {
-        return !shortage.what().starts_with("gang ") && shortage.what() != "free capacity";
+        const auto kind = model::shortage_kind(shortage);
+        return kind != model::ShortageKind::Gang && kind != model::ShortageKind::Reserved;
     };
     for (auto& [group, metric] : *eval.mutable_failed_tg_allocs()) {
         auto& shortages = *metric.mutable_shortages();

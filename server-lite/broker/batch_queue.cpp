@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/batch_queue.h"
 
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/broker/blocked_evals.h"
 #include "server-lite/broker/eval_broker.h"
@@ -43,7 +44,7 @@ std::vector<Amounts> minimum_needs(const model::Evaluation& eval, const model::J
         // Report no minimum needs if a `distinct_property` constraint excluded nodes. An allocation that ends
         // on one node can then make other nodes feasible, so any freed capacity must trigger a retry.
         for (const auto& [why, nodes] : metric.constraint_filtered())
-            if (why.starts_with("distinct_property")) return {};
+            if (model::label_kind(why) == model::LabelKind::DistinctProperty) return {};
         out.push_back(Amounts::needed_by(*group));
     }
     return out;

@@ -9,6 +9,7 @@
 #include "model/image_tasks.h"
 #include "model/isolation.h"
 #include "model/plugin_permissions.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/shortage.h"
@@ -321,17 +322,17 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
     for (const auto& driver : drivers_) {
         auto info = node.drivers().find(driver);
         if (info != node.drivers().end()) {
-            if (!info->second.detected() || !info->second.healthy()) return "missing drivers";
+            if (!info->second.detected() || !info->second.healthy()) return model::kMissingDriversLabel;
             continue;
         }
         auto attribute = node.attributes().find("driver." + driver);
         if (attribute == node.attributes().end() || (attribute->second != "1" && attribute->second != "true"))
-            return "missing drivers";
+            return model::kMissingDriversLabel;
     }
     for (const auto* c : by_node_constraints_)
         if (!check_constraint(*c, node)) return constraint_text(*c);
     if (!devices_.device_requests.empty() && !offer_hardware(devices_, hardware_of(node), {}))
-        return "missing devices";
+        return kMissingDevices;
     if (auto reason = network_or_volume_reason(node); !reason.empty()) return reason;
     return ipv6_port_reason(group_, node);
 }
@@ -388,7 +389,7 @@ std::string driver_trouble(const model::Node& node, const std::string& driver) {
     const auto& description = info->second.health_description();
     if (!info->second.detected()) return description.empty() ? "not found" : description;
     if (info->second.healthy()) return "";
-    return description.empty() ? "unhealthy" : "unhealthy: " + description;
+    return model::unhealthy_driver_text(description);
 }
 
 std::string volume_trouble(const model::Node& node, const model::VolumeRequest& volume) {
@@ -403,8 +404,9 @@ void GroupFeasibility::explain(const std::string& reason, const model::Node& nod
     const auto note = [&](const std::string& what, const std::string& trouble) {
         if (!trouble.empty()) lacking.instead(what, trouble, node);
     };
-    if (reason == "missing drivers")
-        for (const auto& driver : drivers_) note("driver " + driver, driver_trouble(node, driver));
+    if (reason == model::kMissingDriversLabel)
+        for (const auto& driver : drivers_)
+            note(model::driver_shortage(driver), driver_trouble(node, driver));
     if (reason == kNoVolumes)
         for (const auto* volume : volumes_)
             note("host volume " + volume->source(), volume_trouble(node, *volume));

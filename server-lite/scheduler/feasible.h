@@ -15,6 +15,8 @@ namespace drover::server {
 
 class Shortages;
 
+inline constexpr char kMissingDevices[] = "missing devices";
+
 bool glob_match(std::string_view pattern, std::string_view text);  // '*' stands for any text
 bool in_datacenters(const model::Job& job, const model::Node& node);
 

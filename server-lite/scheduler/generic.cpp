@@ -2,6 +2,7 @@
 // Service and batch jobs: reconcile, then place what is wanted.
 #include "model/endings.h"
 #include "model/gangs.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/gang_end.h"
@@ -213,7 +214,7 @@ class Placements {
                 *metric.mutable_quota_exhausted() = work_.failed.at(lacking).quota_exhausted();
             if (!metric.quota_exhausted().empty()) continue;  // that message covers the whole gang
             auto& shortage = *metric.add_shortages();
-            shortage.set_what(fmt::format("gang {}", gang));
+            shortage.set_what(model::gang_shortage(gang));
             shortage.add_found(fmt::format("room for {} of its {} allocations{}, then none for group {}",
                                            placed, wishes.size(), within, lacking));
         }

@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/hardware_offer.h"
 
 #include "model/devices.h"
+#include "model/shortages.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/locality.h"
 
@@ -69,7 +70,7 @@ class HardwareSearch {
             return finished(std::move(*best_));
         }
         if (!lacks) return std::nullopt;
-        *lacks = cores_needed_ == 0 || !assign_devices(0) ? kNoDevices
+        *lacks = cores_needed_ == 0 || !assign_devices(0) ? model::kNoDevicesLabel
                  : cores_needed_ > cores_.size()          ? "cores"
                                                           : kNoNumaNode;
         return std::nullopt;
@@ -396,7 +397,7 @@ std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Ha
     auto free_parts = ask.free_parts(hardware, usage);
     for (const auto& request : ask.device_requests) {
         if (has_enough_devices(request, hardware, free_parts)) continue;
-        if (lacks) *lacks = kNoDevices;
+        if (lacks) *lacks = model::kNoDevicesLabel;
         return std::nullopt;
     }
     return HardwareSearch(ask, hardware, usage, std::move(free_parts), cost).run(lacks);

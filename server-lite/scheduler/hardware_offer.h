@@ -75,7 +75,6 @@ struct HardwareOffer {
              model::AllocatedResources& out) const;
 };
 
-inline constexpr char kNoDevices[] = "devices: no devices match request";
 inline constexpr char kNoNumaNode[] = "numa-cores";
 
 // Rates the free parts that a choice of devices would leave. Lower is better.
@@ -83,8 +82,8 @@ using RemainderCost = std::function<double(std::span<const int64_t>)>;
 
 // Selects cores and devices on one node. All devices of a request come from one device group: the one with
 // the highest affinity and then the least memory, unless another request needs that group. If nothing fits,
-// returns nullopt and sets `lacks` to "cores", kNoDevices or kNoNumaNode. A share of a GPU goes where `cost`
-// is lowest, and then to the fullest GPU.
+// returns nullopt and sets `lacks` to "cores", model::kNoDevicesLabel or kNoNumaNode. A share of a GPU
+// goes where `cost` is lowest, and then to the fullest GPU.
 std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
                                             const NodeUsage& usage, std::string* lacks = nullptr,
                                             const RemainderCost& cost = {});

@@ -8,6 +8,7 @@
 #include <random>
 
 #include "base/strings.h"
+#include "model/shortages.h"
 #include "server-lite/scheduler/fit.h"
 
 namespace drover::server {
@@ -205,8 +206,8 @@ TEST_F(HardwareOffers, GpusMoveToAFreeAdapter) {
 TEST_F(HardwareOffers, SharesFillOneCardFirst) {
     for (const char* gets : {"gpus 0", "gpus 0", "gpus 1"}) EXPECT_EQ(take(0, 1, "none", "10 GiB"), gets);
     EXPECT_EQ(take(0, 1, "none", "4 GiB"), "gpus 0") << "to the last MiB";
-    EXPECT_EQ(take(0, 1, "none", "25 GiB"), kNoDevices);
-    EXPECT_EQ(take(0, 7), kNoDevices);
+    EXPECT_EQ(take(0, 1, "none", "25 GiB"), model::kNoDevicesLabel);
+    EXPECT_EQ(take(0, 7), model::kNoDevicesLabel);
     gpus().mutable_sharing()->set_replicas(3);
     for (const char* gets : {"gpus 1", "gpus 2", "gpus 2", "gpus 2", "gpus 3"}) EXPECT_EQ(take(0, 1), gets);
     EXPECT_EQ(held_.back().allocated_resources().tasks().at("").devices(0).memory_mb(), 8192);

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/quota_headroom.h"
 
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/state/drains.h"
 
 namespace drover::server {
 namespace {
-constexpr std::string_view kExceedsWholeQuota = "; it cannot fit until the quota is raised";
-constexpr std::string_view kQuotaIsReserved = "but reserved for a job ahead in the queue";
 
 // Returns true if the job may replace this allocation of its own with one that has a new time limit.
 bool may_restart_time_limit(const model::Job& job, const AllocRecord& record) {
@@ -155,7 +154,7 @@ void QuotaHeadroom::add_reserved_shortages(const QuotaDemand& demand, std::vecto
         if (wanted == 0 || used + reserved + wanted <= dimension.amount || !claim(demand).empty()) return;
         out.push_back(fmt::format("{} of quota {}: {}{} requested, {} {} {}, {} used", dimension.name, name_,
                                   dimension.text(wanted), dimension.unit, dimension.text(dimension.amount),
-                                  kind, kQuotaIsReserved, dimension.text(used)));
+                                  kind, model::kQuotaIsReserved, dimension.text(used)));
     };
     for (size_t i = 0; i < limits_.size(); ++i)
         if (reserved_[i] > 0) check(limits_[i], reserved_[i], "allowed");
@@ -179,7 +178,7 @@ std::vector<std::string> QuotaHeadroom::lacks(const QuotaDemand& demand) const {
             "{} of quota {}: {}{} requested, {} allowed, {} used{}{}", limit.name, name_, limit.text(wanted),
             limit.unit, limit.text(limit.amount), limit.text(running + stopping),
             stopping > 0 ? fmt::format(" ({} still stopping)", limit.text(stopping)) : "",
-            alone > limit.amount ? kExceedsWholeQuota : ""));
+            alone > limit.amount ? model::kExceedsWholeQuota : ""));
     }
     if (out.empty()) add_reserved_shortages(demand, out);
     return out;
@@ -210,8 +209,9 @@ bool exceeds_quota_alone(const State& state, const model::Job& job) {
 
 bool exceeds_quota_alone(const model::AllocationMetric& metric) {
     const auto& messages = metric.quota_exhausted();
-    return std::any_of(messages.begin(), messages.end(),
-                       [](const auto& text) { return text.ends_with(kExceedsWholeQuota); });
+    return std::any_of(messages.begin(), messages.end(), [](const auto& text) {
+        return model::quota_shortage_kind(text) == model::QuotaShortageKind::NeverFits;
+    });
 }
 
 bool waits_for_quota_alone(const model::Evaluation& eval) {
@@ -245,9 +245,8 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     };
     if (all_lack()) return true;
     // One full evaluation must first record that a reservation is the cause.
-    if (eval.failed_tg_allocs().begin()->second.quota_exhausted(0).find(kQuotaIsReserved) ==
-        std::string::npos)
-        return false;
+    const auto& recorded = eval.failed_tg_allocs().begin()->second.quota_exhausted(0);
+    if (model::quota_shortage_kind(recorded) != model::QuotaShortageKind::Reserved) return false;
     headroom.respect(reservations, {now, time_limit_of(job)});
     return all_lack();
 }

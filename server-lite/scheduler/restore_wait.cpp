@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/restore_wait.h"
 
 #include "model/endings.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/state/restore.h"
@@ -64,7 +65,7 @@ void report_restore_wait(Work& work, const RestoreWait& wait) {
         model::AllocationMetric metric;
         if (!work.failed.contains(wish.group->name())) {
             auto& shortage = *metric.add_shortages();
-            shortage.set_what(std::string(kRestoreShortage));
+            shortage.set_what(model::kRestoreShortage);
             shortage.add_found(
                 volume_may_be_outdated(work, wish)
                     ? fmt::format("a node that may have newer data for the sticky volume. Bring all nodes "

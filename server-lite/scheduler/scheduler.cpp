@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "model/endings.h"
 #include "model/isolation.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
@@ -455,7 +456,7 @@ bool still_waits(const model::Evaluation& eval, const Decision& decision) {
             for (auto& [dimension, nodes] : *metric.mutable_dimension_exhausted()) nodes = 0;
             metric.clear_score_meta_data();
             metric.clear_shortages();
-            for (auto& text : *metric.mutable_quota_exhausted()) text = text.substr(0, text.rfind(','));
+            for (auto& text : *metric.mutable_quota_exhausted()) text = model::without_quota_usage(text);
         }
         return of;
     };

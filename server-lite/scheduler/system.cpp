@@ -5,6 +5,7 @@
 #include "model/implied.h"
 #include "model/interruption.h"
 #include "model/job_compare.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
@@ -52,8 +53,10 @@ bool is_taken_off(const model::Job& job, const model::TaskGroup& group, const mo
 
 // Returns true if another allocation has the node's share of what must be distinct.
 bool lost_to_a_peer(const model::AllocationMetric& metric) {
-    return std::ranges::any_of(metric.constraint_filtered(),
-                               [](const auto& filter) { return filter.first.starts_with("distinct_"); });
+    return std::ranges::any_of(metric.constraint_filtered(), [](const auto& filter) {
+        const auto kind = model::label_kind(filter.first);
+        return kind == model::LabelKind::DistinctHosts || kind == model::LabelKind::DistinctProperty;
+    });
 }
 
 // What becomes of one live allocation; its node needs no other.

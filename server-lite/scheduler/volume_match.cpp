@@ -2,9 +2,9 @@
 #include "server-lite/scheduler/volume_match.h"
 
 #include "model/csi.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "model/volumes.h"
-#include "server-lite/state/job_diagnosis.h"
 
 namespace drover::server {
 
@@ -124,11 +124,11 @@ std::string VolumeMatch::match_host(const Request& request, const model::Node& n
     const auto& spec = *request.spec;
     if (!request.claimed_node.empty() && request.claimed_node != node.id()) {
         const auto holder = state_->node(request.claimed_node);
-        return fmt::format("{} {:.8}, which is {}", kClaimedElsewhere, request.claimed_node,
-                           !holder ? "purged"
-                           : holder->status() == model::kNodeStatusReady && !node_ready(*holder)
-                               ? "ineligible"
-                               : holder->status());
+        return model::claimed_volume_text(
+            request.claimed_node, !holder ? "purged"
+                                  : holder->status() == model::kNodeStatusReady && !node_ready(*holder)
+                                      ? "ineligible"
+                                      : holder->status());
     }
     if (const auto own = node.host_volumes().find(request.source); own != node.host_volumes().end())
         return own->second.read_only() && !spec.read_only() ? "read-only" : "";

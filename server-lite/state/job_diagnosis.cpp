@@ -4,6 +4,7 @@
 #include "base/strings.h"
 #include "model/check_text.h"
 #include "model/endings.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
@@ -70,18 +71,17 @@ Diagnosis diagnose_latest(const State& state, const std::string& key,
 }
 
 std::string exhaustion_text(const std::string& dimension) {
-    if (dimension.starts_with("devices: ")) return "not enough free devices";
+    if (model::label_kind(dimension) == model::LabelKind::Devices) return "not enough free devices";
     return dimension.find(' ') == std::string::npos ? "not enough " + dimension : dimension;
 }
 
 // Names the unhealthy drivers, which the filter label "missing drivers" includes. Omits their health
 // descriptions, because those are shown only to tokens that may read nodes.
 std::string filter_text(const model::AllocationMetric& metric, const std::string& label) {
-    if (label != "missing drivers") return label;
+    if (model::label_kind(label) != model::LabelKind::MissingDrivers) return label;
     std::vector<std::string> unhealthy;
     for (const auto& shortage : metric.shortages())
-        if (shortage.what().starts_with("driver ") &&
-            std::ranges::any_of(shortage.found(), [](const auto& s) { return s.starts_with("unhealthy"); }))
+        if (model::shortage_kind(shortage) == model::ShortageKind::UnhealthyDriver)
             unhealthy.push_back("unhealthy " + shortage.what());
     if (unhealthy.empty()) return label;
     return fmt::format("{} (`drover job status` shows why)", join(unhealthy, " or "));
@@ -182,7 +182,8 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
 }  // namespace
 
 std::string placement_obstacles(const model::AllocationMetric& metric) {
-    if (!metric.shortages().empty() && metric.shortages(0).what() == kRestoreShortage)
+    if (!metric.shortages().empty() &&
+        model::shortage_kind(metric.shortages(0)) == model::ShortageKind::Restore)
         return fmt::format("waiting since the restore for {}", fmt::join(metric.shortages(0).found(), ", "));
     std::vector<std::string> reasons;
     for (const auto& limit : metric.quota_exhausted()) reasons.push_back("quota limit reached: " + limit);
@@ -196,7 +197,7 @@ std::string placement_obstacles(const model::AllocationMetric& metric) {
     std::ranges::sort(reasons);
     for (const auto& shortage : metric.shortages())
         for (const auto& found : shortage.found())
-            if (found.starts_with(kClaimedElsewhere) && !found.ends_with("is ready"))
+            if (model::is_claimed_on_unavailable_node(found))
                 return fmt::format(
                     "{} is {}. Bring that node back, or give up the data with `drover volume claim delete`",
                     shortage.what(), found);

@@ -19,8 +19,6 @@ Diagnosis diagnose_job(const State& state, const model::Job& job, const model::J
 // Returns the latest task failure among a deployment's allocations, or else a failed placement.
 Diagnosis diagnose_deployment(const State& state, const model::Deployment& deployment);
 
-// Begins the shortage of a sticky volume whose data is elsewhere.
-inline constexpr std::string_view kClaimedElsewhere = "claimed on another node,";
 // Summarizes why a placement failed.
 std::string placement_obstacles(const model::AllocationMetric& metric);
 

@@ -7,8 +7,6 @@ namespace drover::server {
 
 inline constexpr uint32_t kRestoreProtocolLevel = 3;
 inline constexpr std::string_view kTriggerRestore = "snapshot-restore";
-// The shortage that an evaluation reports for placements that wait for missing nodes.
-inline constexpr std::string_view kRestoreShortage = "snapshot restore";
 
 // Returns the lowest index for a state that is restored at the Unix time `now`. The clock advances it faster
 // than any cluster writes, so it exceeds the indexes that clients have from lost servers. It is exact as a
