@@ -6,9 +6,12 @@ drover_server_module(LIBS re2
     array.cpp
     assign.cpp
     avoided_nodes.cpp
+    candidate_nodes.cpp
+    device_chooser.cpp
     device_match.cpp
     disconnect.cpp
     drain_plan.cpp
+    evictor.cpp
     fallback.cpp
     feasible.cpp
     fit.cpp
@@ -20,6 +23,7 @@ drover_server_module(LIBS re2
     gang_recovery.cpp
     gang_topology.cpp
     generic.cpp
+    group_view.cpp
     handover.cpp
     hardware.cpp
     hardware_offer.cpp
@@ -29,33 +33,33 @@ drover_server_module(LIBS re2
     locality.cpp
     multiregion.cpp
     node_cache.cpp
+    node_fit.cpp
     node_outlook.cpp
     node_ranking.cpp
+    node_scorer.cpp
+    node_selector.cpp
     oversize.cpp
     place.cpp
-    place_devices.cpp
-    place_domain.cpp
-    place_evict.cpp
-    place_explain.cpp
-    place_plan.cpp
-    place_rank.cpp
-    place_reserve.cpp
-    place_select.cpp
+    placement_quota.cpp
     preempt.cpp
     prefetch.cpp
     quota_dimension.cpp
     quota_guarantee.cpp
     quota_headroom.cpp
+    ranker.cpp
     reconcile.cpp
     reconcile_updates.cpp
     reschedule.cpp
     reservation.cpp
+    reserved_capacity.cpp
     restore_wait.cpp
     rollout.cpp
     run_controls.cpp
     scheduler.cpp
     schedulers.cpp
+    seeded.cpp
     shortage.cpp
+    shortage_explainer.cpp
     spread.cpp
     system.cpp
     unmet.cpp

@@ -1,41 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// What exactly an allocation gets on the node chosen for it: ports, reserved cores, devices. Called by
-// place_select.cpp.
+#include "server-lite/scheduler/assign.h"
+
 #include "base/strings.h"
 #include "server-lite/scheduler/fit.h"
-#include "server-lite/scheduler/place_inside.h"
 
 namespace drover::server {
+namespace {
 
-int64_t mhz_per_core(const model::Node& node) {
-    const auto& cpu = node.node_resources().cpu();
-    return cpu.total_cpu_cores() > 0 ? cpu.cpu_shares() / cpu.total_cpu_cores() : 0;
-}
-
-std::pair<int64_t, int64_t> dynamic_ports(const model::Node& node) {
-    const auto& has = node.node_resources();
-    const int64_t low = has.min_dynamic_port() > 0 ? has.min_dynamic_port() : 20000;
-    return {low, has.max_dynamic_port() >= low ? has.max_dynamic_port() : 32000};
-}
-
-std::string Placer::assign(const GroupView& v, const Column& column, const NodeUsage& usage,
-                           model::AllocatedResources& out) {
-    auto why = assign_ports(v, *column.node, usage, out);
-    if (!why.empty() || v.hardware.tasks.empty()) return why;
-    const auto offer = choose_hardware(v, column, usage, why);
-    if (!offer) return why;
-    offer->put(v.hardware, *column.hardware, usage, out);
-    for (auto& [name, task] : *out.mutable_tasks())
-        if (const int cores = task.cpu().reserved_cores_size(); cores > 0)
-            task.mutable_cpu()->set_cpu_shares(mhz_per_core(*column.node) * cores);
-    return {};
-}
-
-std::string Placer::assign_ports(const GroupView& v, const model::Node& node, const NodeUsage& usage,
-                                 model::AllocatedResources& out) {
+// Returns the label of the failure, or "" on success.
+std::string assign_ports(const model::TaskGroup& group, const model::Node& node, const NodeUsage& usage,
+                         Seeded& seeded, model::AllocatedResources& out) {
     const auto asks = [](const model::Task& task) { return !task.resources().networks().empty(); };
-    const auto& tasks = v.group->tasks();
-    if (v.group->networks().empty() && std::none_of(tasks.begin(), tasks.end(), asks)) return {};
+    const auto& tasks = group.tasks();
+    if (group.networks().empty() && std::none_of(tasks.begin(), tasks.end(), asks)) return {};
     const auto reserved = reserved_ports(node);
     Ports taken;  // by this offer
     const auto [low, high] = dynamic_ports(node);
@@ -44,7 +21,7 @@ std::string Placer::assign_ports(const GroupView& v, const model::Node& node, co
     };
     auto pick = [&](const std::string& ip) -> int64_t {  // 0: none is free
         const int64_t range = high - low + 1;
-        const auto start = static_cast<int64_t>(seeded_.below(static_cast<uint64_t>(range)));
+        const auto start = static_cast<int64_t>(seeded.below(static_cast<uint64_t>(range)));
         for (int64_t step = 0; step < range; ++step)
             if (const int64_t port = low + (start + step) % range; free(ip, port)) return port;
         return 0;
@@ -61,8 +38,7 @@ std::string Placer::assign_ports(const GroupView& v, const model::Node& node, co
             given = network;
             given.set_ip(ip);
             for (auto& port : *given.mutable_reserved_ports()) {
-                if (!free(ip, port.value()))
-                    return fmt::format("network: reserved port collision {}={}", port.label(), port.value());
+                if (!free(ip, port.value())) return port_collision_label(port);
                 taken.emplace(ip, port.value());
             }
             for (auto& port : *given.mutable_dynamic_ports()) {
@@ -75,7 +51,7 @@ std::string Placer::assign_ports(const GroupView& v, const model::Node& node, co
     auto& shared = *out.mutable_shared();
     shared.clear_networks();
     shared.clear_ports();
-    for (const auto& network : v.group->networks()) {
+    for (const auto& network : group.networks()) {
         auto& given = *shared.add_networks();
         given = network;
         auto give = [&](model::Port& port, const std::string& ip, int64_t value) {
@@ -93,7 +69,7 @@ std::string Placer::assign_ports(const GroupView& v, const model::Node& node, co
         for (auto& port : *given.mutable_reserved_ports()) {
             const std::string ip = address_of(node, port.host_network());
             if (ip.empty() || (!port.ignore_collision() && !free(ip, port.value())))
-                return fmt::format("network: reserved port collision {}={}", port.label(), port.value());
+                return port_collision_label(port);
             give(port, ip, port.value());
         }
         for (auto& port : *given.mutable_dynamic_ports()) {
@@ -107,6 +83,31 @@ std::string Placer::assign_ports(const GroupView& v, const model::Node& node, co
         }
     }
     return {};
+}
+
+}  // namespace
+
+Misfit assign_resources(const GroupView& group, const CandidateNode& node, const NodeUsage& usage,
+                        Seeded& seeded, std::optional<PlaceOption>& out) {
+    model::AllocatedResources resources = group.ask;
+    auto lacks = assign_ports(*group.group, *node.node, usage, seeded, resources);
+    if (!lacks.empty()) return {Misfit::Kind::Ports, std::move(lacks)};
+    if (group.devices.wants_hardware()) {
+        const auto offer = group.devices.choose(node, usage, group.added_to(usage, node), lacks);
+        if (!offer) return {Misfit::Kind::Exhausted, std::move(lacks)};
+        offer->put(group.devices.request(), *node.hardware, usage, resources);
+        for (auto& [name, task] : *resources.mutable_tasks())
+            if (const int cores = task.cpu().reserved_cores_size(); cores > 0)
+                task.mutable_cpu()->set_cpu_shares(mhz_per_core(*node.node) * cores);
+    }
+    out = PlaceOption{node.node, std::move(resources), *group.volumes.on(*node.node, usage)};
+    return {};
+}
+
+std::pair<int64_t, int64_t> dynamic_ports(const model::Node& node) {
+    const auto& has = node.node_resources();
+    const int64_t low = has.min_dynamic_port() > 0 ? has.min_dynamic_port() : 20000;
+    return {low, has.max_dynamic_port() >= low ? has.max_dynamic_port() : 32000};
 }
 
 }  // namespace drover::server

@@ -29,7 +29,7 @@ std::optional<std::string> resolve_target(std::string_view target, const model::
 // not offered on a second one. Empty: none.
 std::string address_of(const model::Node& node, const std::string& host_network);
 
-// One comparison. distinct_hosts and distinct_property are always true here (place.cpp looks at other
+// One comparison. distinct_hosts and distinct_property are always true here (node_fit.cpp looks at other
 // allocations).
 bool check_constraint(std::string_view operand, const std::optional<std::string>& left,
                       const std::optional<std::string>& right);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Estimates how much of a node's free GPU capacity is stranded: unusable for the cluster's typical requests.
-// Placer prefers the node and the GPU where that amount grows least. docs/decisions/0031 has the method and
-// its source. Pure.
+// Placement prefers the node and the GPU where that amount grows least. docs/decisions/0031 has the method
+// and its source. Pure.
 #pragma once
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <span>

@@ -48,8 +48,7 @@ class DomainSearch {
         }
         auto widest = candidates(required);
         add_fitting(widest, false);
-        if (std::ranges::any_of(demands_,
-                                [&](const auto& one) { return placer_.may_evict(*one.second.group); })) {
+        if (!demands_.empty() && placer_.may_evict()) {
             measure(true);
             // The order stays that of the free capacity, so the domain that needs the fewest victims is
             // first.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Selects the cores and devices of a node for a task group. Used for feasibility (feasible.cpp), scoring
-// (place.cpp) and assignment (assign.cpp). Pure.
+// Selects the cores and devices of a node for a task group. Used for feasibility (feasible.cpp) and by
+// DeviceChooser. Pure.
 #pragma once
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <functional>

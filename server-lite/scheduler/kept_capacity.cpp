@@ -4,8 +4,8 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/fallback.h"
-#include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
+#include "server-lite/scheduler/quota_headroom.h"
 #include "server-lite/state/stop_budget.h"
 
 namespace drover::server {
@@ -80,13 +80,6 @@ std::vector<KeptCapacity> kept_capacity(const State& state, const model::Job& jo
             keep({*surplus, surplus});
     }
     return all;
-}
-
-void Placer::keep_capacity_for_replicas() {
-    for (const auto& [on_node, in_quota] : kept_capacity(state_, job_)) {
-        if (in_quota && quota_name_of(state_, on_node.namespace_()) == quota_.name()) quota_.add(*in_quota);
-        if (auto* column = column_of(on_node.node_id())) add_usage(column->change_usage(), on_node);
-    }
 }
 
 }  // namespace drover::server

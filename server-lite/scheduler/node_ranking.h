@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps a group's feasible nodes ordered by score while individual scores change. Nodes are split into
 // buckets, each a binary heap. The spread boost is added later and is equal within a bucket, so it never
-// changes a bucket's order. Used by Placer. Pure.
+// changes a bucket's order. Used by Ranker. Pure.
 #pragma once
 #include <cstddef>
 #include <cstdint>

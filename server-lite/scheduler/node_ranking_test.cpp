@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/node_ranking.h"
 
-#include <gtest/gtest.h>
+#include "server-lite/scheduler/seeded.h"
 
-#include "server-lite/scheduler/place.h"
+#include <gtest/gtest.h>
 
 namespace drover::server {
 namespace {

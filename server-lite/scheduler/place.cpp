@@ -1,291 +1,342 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/place.h"
 
-#include <cmath>
-#include <numeric>
-
-#include "base/strings.h"
+#include "model/job_compare.h"
 #include "model/status.h"
-#include "server-lite/scheduler/avoided_nodes.h"
-#include "server-lite/scheduler/device_match.h"
-#include "server-lite/scheduler/fit.h"
-#include "server-lite/scheduler/node_cache.h"
-#include "server-lite/scheduler/place_inside.h"
-#include "server-lite/scheduler/preempt.h"
-#include "server-lite/state/node_pools.h"
+#include "server-lite/scheduler/assign.h"
+#include "server-lite/scheduler/node_selector.h"
+#include "server-lite/scheduler/reserved_capacity.h"
+#include "server-lite/scheduler/shortage_explainer.h"
+#include "server-lite/state/scores.h"
 
 namespace drover::server {
+namespace {
 
-uint64_t Seeded::next() {
-    uint64_t z = (state_ += 0x9e3779b97f4a7c15ull);
-    z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9ull;
-    z = (z ^ (z >> 27)) * 0x94d049bb133111ebull;
-    return z ^ (z >> 31);
+// Returns true if the request replaces a member of a gang whose time limit keeps running.
+bool keeps_gang_deadline(const model::Job& job, const PlaceRequest& request) {
+    const auto* old = request.replaces;
+    return old && !request.group->gang().empty() && holds_resources(*old) && !old->brief.server_terminal &&
+           model::group_update(*old->job, job, request.group->name()) != model::GroupUpdate::Destructive;
 }
 
-std::string Seeded::uuid() {
-    const uint64_t a = (next() & ~0xf000ull) | 0x4000, b = (next() & ~(3ull << 62)) | (2ull << 62);
-    return fmt::format("{:08x}-{:04x}-{:04x}-{:04x}-{:012x}", a >> 32, (a >> 16) & 0xffff, a & 0xffff,
-                       b >> 48, b & 0xffffffffffffull);
+// Returns true if the job or the request favours some nodes or devices over others.
+bool has_preference(const PlaceRequest& request, const GroupView& group) {
+    const bool by_job =
+        !group.spreads.empty() || !group.affinities.empty() || group.devices.affinity_weights() > 0;
+    return by_job || !request.penalty_nodes.empty() || !request.preferred_node.empty();
 }
+
+}  // namespace
+
+Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended, int64_t now)
+    : state_(state),
+      job_(job),
+      seeded_(seeded),
+      quota_(std::make_unique<PlacementQuota>(state, job)),
+      nodes_(std::make_unique<CandidateNodes>(state, job, seeded)),
+      groups_(std::make_unique<GroupViews>(state, job, *nodes_)),
+      scorer_(std::make_unique<NodeScorer>(state, job, *nodes_, *groups_, now)),
+      ranker_(std::make_unique<Ranker>(*nodes_, *scorer_)),
+      evictor_(std::make_unique<Evictor>(state, job, *nodes_, *scorer_, *quota_, seeded, now)),
+      selector_(std::make_unique<NodeSelector>(*nodes_, *scorer_, *ranker_, *evictor_, seeded, contended)),
+      reserved_(std::make_unique<ReservedCapacity>(state, *nodes_, *ranker_, *quota_)) {}
 
 Placer::~Placer() = default;
 
-Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended, int64_t now)
-    : state_(state), job_(job), seeded_(seeded), quota_(state, job), contended_(contended), now_(now) {
-    spread_algorithm_ = uses_spread_algorithm(state, job);
-    oversubscription_ = oversubscribes_memory(state, job);
-    preempts_ = may_preempt(state.config(), job.type());
-    const auto& cache = node_cache_ = node_cache_of(state);
-    std::vector<bool> taken;  // by kind
-    for (const auto& kind : cache->kinds) {
-        const auto& node = *kind.sample;
-        if (in_pool(job, node)) in_pool_ += kind.nodes;
-        taken.push_back(in_pool(job, node) && node_ready(node) && in_datacenters(job, node));
-        if (taken.back()) available_by_dc_[node.datacenter()] += kind.nodes;
+std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::AllocationMetric& metric) {
+    // What the job's stopped allocations free may be reserved, and a new allocation has a new time limit.
+    if (reserved_->is_outdated() && !keeps_gang_deadline(job_, request)) reserved_->withhold();
+    auto option = select_node(request, metric);
+    // Guaranteed work takes reserved capacity last, so that a job that fits beside it can still start.
+    if (!option && reserved_->override_for(request)) option = select_node(request, metric);
+    // An override ends with the first placement that exceeds the guarantee.
+    if (option && reserved_->is_overridden() && quota_->claim(request, *option).empty()) {
+        reserved_->withhold();
+        option = select_node(request, metric);
     }
-    std::vector<const NodeCache::Entry*> sorted;
-    for (const auto& entry : cache->entries)
-        if (taken[entry.kind]) sorted.push_back(&entry);
-    // Of nodes that are equally good the first column wins.
-    std::vector<size_t> order(sorted.size());
-    std::iota(order.begin(), order.end(), 0);
-    for (size_t i = order.size(); i > 1; --i) std::swap(order[i - 1], order[seeded.below(i)]);
-    by_id_.resize(sorted.size());
-    nodes_.reserve(sorted.size());
-    columns_.reserve(sorted.size());
-    const NodeUsage* idle = &state.usage_of("");
-    for (const size_t at : order) {
-        const auto& entry = *sorted[at];
-        any_gpus_ |= entry.has_gpus;
-        by_id_[at] = {entry.id, columns_.size()};
-        // The NodeCache's count of owners is in the cache, that of each node is not.
-        nodes_.emplace_back(cache, entry.node.get());
-        columns_.push_back({nodes_.back(), entry.available, entry.allocs_max, entry.kind,
-                            entry.hardware.get(), idle, entry.has_gpus});
-        columns_.back().disk_pressure = entry.disk_pressure;
-        if (entry.check_fails) columns_.back().closed = kNodeCheckFails;
-    }
-    auto next = by_id_.begin();
-    state.usage.each([&](std::string_view id, const UsagePtr& usage) {
-        while (next != by_id_.end() && next->first < id) ++next;
-        if (next == by_id_.end() || next->first != id) return;
-        auto& column = columns_[next++->second];
-        column.usage = usage.get();
-        if (column.has_gpus) column.hardware->cache_free_parts(usage);
+    if (option) prefer_counted_gpus(request, *option, metric);
+    const auto lacks = fit_quota(request, option, metric);
+    if (option && lacks.empty()) return option;
+    metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());
+    report_failure(request, metric);
+    return std::nullopt;
+}
+
+GroupView& Placer::view(const model::TaskGroup& group) {
+    GroupView& found = groups_->of(group);
+    for (const auto& value : groups_->catch_up(found)) ranker_->invalidate(found, value);
+    return found;
+}
+
+std::optional<PlaceOption> Placer::select_node(const PlaceRequest& request, model::AllocationMetric& metric) {
+    return selector_->select(request, view(*request.group), metric);
+}
+
+// A quota counts each GPU that it has a share of.
+void Placer::prefer_counted_gpus(const PlaceRequest& request, PlaceOption& option,
+                                 model::AllocationMetric& metric) {
+    const auto& headroom = quota_->headroom();
+    if (headroom.use().shared_gpus.empty()) return;
+    const auto needed = quota_->demand(request, &option);
+    bool adds_gpu = false;
+    for (const auto& [kind, gpus] : needed.placed.shared_gpus)
+        for (const auto& [key, parts] : gpus) adds_gpu |= !headroom.use().shares(key);
+    if (!adds_gpu) return;
+    GroupView& group = view(*request.group);
+    // A preference is worth another GPU as long as the quota allows one.
+    if (has_preference(request, group) && headroom.lacks(needed).empty()) return;
+
+    group.devices.limit_to_gpus_of(&headroom.use());
+    ranker_->with_temporary_ranking([&] {
+        model::AllocationMetric again;
+        if (auto other = select_node(request, again); other && other->victims.empty()) {
+            option = std::move(*other);
+            metric = std::move(again);
+        }
     });
+    group.devices.limit_to_gpus_of(nullptr);
+}
 
-    existing_ = state.job_allocs(job.namespace_(), job.id());
-    for (const auto& node : avoided_nodes(state, job, existing_))
-        if (auto* column = column_of(node->id())) column->closed = kNodeAvoided;
-    std::map<std::string_view, NodePtr> others;
-    for (const auto& record : existing_)
-        if (holds_resources(*record) && !column_of(record->alloc->node_id()))
-            if (auto node = state.node(record->alloc->node_id())) others.emplace(node->id(), node);
-    for (const auto& [id, node] : others) {
-        by_id_.emplace_back(id, columns_.size());
-        const auto& entry = *std::ranges::lower_bound(cache->entries, id, {}, &NodeCache::Entry::id);
-        columns_.push_back(
-            {node, entry.available, entry.allocs_max, 0, entry.hardware.get(), &state.usage_of(id)});
+std::vector<std::string> Placer::fit_quota(const PlaceRequest& request, std::optional<PlaceOption>& option,
+                                           model::AllocationMetric& metric) {
+    const auto& headroom = quota_->headroom();
+    if (headroom.name().empty()) return {};
+    const auto needed = quota_->demand(request, option ? &*option : nullptr);
+    auto lacks = headroom.lacks(needed);
+    if (lacks.empty()) return {};
+    if (!option) {
+        // Without a node, the quota is the reason only if no amount of waiting would help.
+        if (headroom.never_fits(needed) && request.only_node.empty()) return lacks;
+        return {};
     }
-    std::inplace_merge(by_id_.begin(), by_id_.begin() + std::ssize(nodes_), by_id_.end());
-    for (const auto& record : existing_)
-        if (auto* column = holds_resources(*record) ? column_of(record->alloc->node_id()) : nullptr)
-            ++column->job_groups[record->alloc->task_group()];
-}
-
-Placer::Column* Placer::column_of(std::string_view node_id) {
-    const auto at = std::ranges::lower_bound(by_id_, node_id, {}, [](const auto& one) { return one.first; });
-    return at == by_id_.end() || at->first != node_id ? nullptr : &columns_[at->second];
-}
-
-size_t Placer::index_of(const Column& column) const {
-    return static_cast<size_t>(&column - columns_.data());
-}
-
-// With all that the plan has done until now.
-Placer::GroupView& Placer::view(const model::TaskGroup& group) {
-    auto& slot = groups_[group.name()];
-    if (!slot) describe(*(slot = std::make_unique<GroupView>(state_, job_, group)));
-    GroupView& v = *slot;
-    if (v.spreads.empty() && v.properties.empty()) return v;
-    for (; v.changes_seen < changes_.size(); ++v.changes_seen) {
-        const auto& change = changes_[v.changes_seen];
-        count_use(v, *change.node, change.group, change.by);
-    }
-    return v;
-}
-
-void Placer::describe(GroupView& v) {
-    const auto& group = *v.group;
-    v.ask = model::ask_of(group, oversubscription_);
-    v.need = model::comparable(v.ask);
-    auto add_affinities = [&](const auto& list) {
-        for (const auto& a : list) {
-            v.affinities.push_back(&a);
-            v.affinity_weights += std::abs(a.has_weight() ? a.weight() : 50);
+    auto without_victims = headroom;
+    for (const auto& record : option->victims) without_victims.release(*record);
+    if (without_victims.lacks(needed).empty()) return {};
+    const auto displaced = evictor_->evict_for_quota(std::move(without_victims), needed, option->victims);
+    if (displaced.empty()) return lacks;
+    if (!option->victims.empty()) {  // the displaced allocations may free enough capacity to spare these
+        for (const auto& record : displaced) stopped(*record);
+        model::AllocationMetric again;
+        if (auto other = select_node(request, again);
+            other && other->victims.empty() && headroom.lacks(quota_->demand(request, &*other)).empty()) {
+            option = std::move(other);
+            metric = std::move(again);
         }
-    };
-    auto add_distinct = [&](const auto& constraints, bool group_only) {
-        for (const auto& c : constraints) {
-            if (c.operand() == "distinct_hosts" && c.r_target() != "false")
-                (group_only ? v.distinct_hosts_group : v.distinct_hosts_job) = true;
-            if (c.operand() == "distinct_property") {
-                auto allowed = parse_int(c.r_target());
-                v.properties.push_back({c.l_target(), allowed.value_or(1), group_only, {}});
+        for (const auto& record : displaced) restored(*record);
+    }
+    option->victims.insert(option->victims.end(), displaced.begin(), displaced.end());
+    return {};
+}
+
+void Placer::report_failure(const PlaceRequest& request, model::AllocationMetric& metric) {
+    // The metrics go into the evaluation, which stores scores in their unpacked form.
+    unpack_scores(metric);
+    metric.clear_gpu_fragmentation();
+    if (metric.nodes_exhausted() > 0)
+        for (const auto& task : request.group->tasks()) {
+            auto& asked = (*metric.mutable_resources_exhausted())[task.name()];
+            asked.set_cpu(task.resources().cpu());
+            asked.set_memory_mb(task.resources().memory_mb());
+        }
+    if (metric.quota_exhausted_size() > 0) return;  // the quota message explains it; the nodes have capacity
+
+    GroupView& group = view(*request.group);
+    ShortageExplainer explainer(state_, job_, group, *nodes_, *evictor_);
+    if (request.only_node.empty()) {
+        for (size_t at = 0; at < nodes_->size(); ++at)
+            explainer.examine((*nodes_)[at], ranker_->score(at).misfit);
+    } else if (const auto* node = nodes_->find(request.only_node); node && nodes_->is_eligible(*node)) {
+        explainer.examine(*node, scorer_->score_if_feasible(group, *node).misfit);
+    }
+    explainer.put(metric);
+}
+
+void Placer::stopped(const AllocRecord& record) {
+    quota_->headroom().release(record);
+    count_stop(record, -1);
+}
+
+void Placer::restored(const AllocRecord& record) {
+    quota_->headroom().restore(record);
+    count_stop(record, 1);
+}
+
+void Placer::placed(const model::Allocation& alloc) {
+    quota_->headroom().add(alloc);
+    count_usage(alloc, 1);
+}
+
+void Placer::withdrawn(const model::Allocation& alloc) {
+    quota_->headroom().add(alloc, -1);
+    if (!state_.quotas.empty()) evictor_->invalidate_all();  // evictions depend on the quota's usage
+    count_usage(alloc, -1);
+}
+
+void Placer::count_stop(const AllocRecord& record, int by) {
+    reserved_->count_stop(record.alloc->id(), by);
+    evictor_->count_against_guarantee(record, by);
+    if (!holds_resources(record)) return;
+    count_usage(*record.alloc, by);
+    const bool own = record.brief.job_id == job_.id() && record.brief.ns == job_.namespace_();
+    if (const auto* node = own ? nodes_->find(record.brief.node_id) : nullptr)
+        reserved_->mark_outdated(nodes_->index_of(*node));
+}
+
+void Placer::count_usage(const model::Allocation& alloc, int by) {
+    if (nodes_->vacated().contains(alloc.id())) return;
+    auto* node = nodes_->find(alloc.node_id());
+    if (node) {
+        (by > 0 ? add_usage : subtract_usage)(node->change_usage(), alloc);
+        reserved_->count_usage(nodes_->index_of(*node), alloc, by);
+        ranker_->invalidate(nodes_->index_of(*node));
+    }
+    const bool own = alloc.job_id() == job_.id() && alloc.namespace_() == job_.namespace_();
+    if (!own) return evictor_->count_evicted(alloc, by);
+    if (node) {
+        const int64_t left = node->job_groups[alloc.task_group()] += by;
+        if (left <= 0) node->job_groups.erase(alloc.task_group());
+    }
+    // Allocations on a draining or down node still count for spread and distinct_property.
+    if (auto host = node ? node->node : state_.node(alloc.node_id()))
+        groups_->count(std::move(host), alloc.task_group(), by);
+}
+
+void Placer::vacate(const AllocRecord& record) {
+    count_usage(*record.alloc, -1);
+    evictor_->count_against_guarantee(record, -1);
+    nodes_->mark_vacated(record.alloc->id());
+}
+
+void Placer::vacate_quota(const std::vector<AllocEnding>& endings, int64_t time) {
+    quota_->headroom().vacate_stopping();
+    for (const auto& [end, record] : endings)
+        if (end.time <= time) quota_->headroom().vacate(*record);
+}
+
+void Placer::respect(const Reservations& reservations, int64_t start) {
+    if (reservations.empty()) return;
+    const RunWindow window{start, time_limit_of(job_)};
+    quota_->headroom().respect(reservations, window);
+    reserved_->respect(reservations, window);
+}
+
+void Placer::keep_capacity(const model::Allocation& on_node,
+                           const std::optional<model::Allocation>& in_quota) {
+    if (in_quota && quota_name_of(state_, on_node.namespace_()) == quota()) quota_->headroom().add(*in_quota);
+    if (auto* node = nodes_->find(on_node.node_id())) add_usage(node->change_usage(), on_node);
+}
+
+void Placer::confine(const std::vector<size_t>& members, std::string reason) {
+    ranker_->confine(members, std::move(reason));
+}
+
+std::vector<int64_t> Placer::capacity(const model::TaskGroup& group, const std::vector<std::string>& names,
+                                      bool preempting) {
+    GroupView& needs = view(group);
+    const PlaceRequest request{.group = &group};
+    const bool overrides = preempting && reserved_->override_for(request);
+    std::vector<int64_t> out(nodes_->size());
+    for (size_t at = 0; at < nodes_->size(); ++at) {
+        const auto& node = (*nodes_)[at];
+        if (!needs.feasibility.reason(*node.node).empty()) continue;
+        std::optional<NodeUsage> changed;  // full nodes need no copy
+        const auto edit = [&]() -> NodeUsage& { return changed ? *changed : changed.emplace(*node.usage); };
+        if (preempting)
+            for (const auto& victim : evictor_->candidates_on(node, quota_->claim(request, *node.node)))
+                for (const auto& record : victim->on(node.id())) subtract_usage(edit(), *record->alloc);
+        for (const auto& name : names) {
+            needs.volumes.set_name(name);
+            const NodeUsage& usage = changed ? *changed : *node.usage;
+            std::optional<PlaceOption> option;
+            if (!check_fit(needs, node, usage).misfit) assign_resources(needs, node, usage, seeded_, option);
+            if (!option) {
+                if (needs.volumes.by_name()) continue;  // another name's volumes may be on this node
+                break;
             }
-        }
-    };
-    describe_hardware(v);
-    add_affinities(job_.affinities());
-    add_affinities(group.affinities());
-    add_distinct(job_.constraints(), false);
-    add_distinct(group.constraints(), true);
-    for (const auto& task : group.tasks()) {
-        add_affinities(task.affinities());
-        v.cores += task.resources().cores();
-        for (const auto& network : task.resources().networks())
-            for (const auto& port : network.reserved_ports())
-                v.static_ports.push_back(&port);
-    }
-    for (const auto& network : group.networks())
-        for (const auto& port : network.reserved_ports())
-            if (!port.ignore_collision()) v.static_ports.push_back(&port);
-
-    for (const auto* list : {&job_.spreads(), &group.spreads()})
-        for (const auto& spread : *list)
-            spread_weights_ += v.spreads.emplace_back(spread, group.count()).weight();
-    if (v.spreads.empty() && v.properties.empty()) return;
-    for (const auto& record : existing_)
-        if (const auto node =
-                model::terminal(*record->alloc) ? nullptr : state_.node(record->alloc->node_id()))
-            count_use(v, *node, record->alloc->task_group(), 1);
-}
-
-void Placer::describe_hardware(GroupView& v) const {
-    v.hardware = HardwareRequest::of(*v.group);
-    v.hardware.tenant = {job_.namespace_(), isolation_of(state_, job_.namespace_()) != Isolation::Privileged};
-    for (const auto& task : v.hardware.tasks) v.prefers_numa |= task.numa == HardwareRequest::Numa::Prefer;
-    for (auto& wish : v.hardware.device_requests) {
-        v.several_devices |= v.hardware.tasks[wish.task].info->resources().devices_size() > 1;
-        double weights = 0;
-        for (auto& option : wish.options) {
-            option.avoids_mps = v.hardware.tenant.isolated;  // its clients share files
-            weights = std::max(weights, device_affinity_weight(*option.request));
-            v.several_devices |= device_count(*option.request) > 1;
-            for (const auto& kind : node_cache_->kinds)
-                for (const auto& group : kind.sample->node_resources().devices())
-                    if (const int64_t size = device_memory_mb(group);
-                        size > 0 && share_of(option, group, size))
-                        option.smallest_mb =
-                            option.smallest_mb == 0 ? size : std::min(option.smallest_mb, size);
-        }
-        v.device_weights += weights;
-    }
-}
-
-// Whether the allocations that `after` lacks had reserved enough disk to end the node's disk pressure.
-static bool relieves_disk(const model::Comparable& available, const NodeUsage& before, const NodeUsage& after,
-                          const model::Comparable& need) {
-    return before.used.disk_mb - after.used.disk_mb >
-           need.disk_mb + std::min<int64_t>(available.disk_mb / 16, 2560);
-}
-
-Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage,
-                          const AllocRecord* updated) const {
-    if (!v.volumes.empty() && !(updated && csi_plugin_down(*column.node, *updated->alloc)))
-        if (VolumeMatch::Mismatch mismatch; !v.volumes.on(*column.node, usage, &mismatch))
-            return {mismatch.reason};
-    if (v.volumes.has_volumes() && !updated && v.volumes.fault_on(*column.node)) return {kVolumeFault};
-    if (column.disk_pressure && !updated && !relieves_disk(column.available, *column.usage, usage, v.need))
-        return {"disk nearly full"};
-    if (column.closed && !updated) return {column.closed};
-    if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};
-    const auto& groups = column.job_groups;
-    if (v.distinct_hosts_job && !groups.empty()) return {"distinct_hosts"};
-    if (v.distinct_hosts_group && groups.contains(v.group->name())) return {"distinct_hosts"};
-    for (const auto& p : v.properties) {
-        auto value = resolve_target(p.target, *column.node);
-        if (!value) return {fmt::format("missing property \"{}\"", p.target)};
-        auto used = p.use.find(*value);
-        if (used != p.use.end() && used->second >= p.allowed)
-            return {fmt::format("distinct_property: {}={} used by {} allocs", p.target, *value, used->second)};
-    }
-    // Network, then devices, then capacity, as the ranking iterator meets them.
-    if (!v.static_ports.empty()) {
-        const auto reserved = reserved_ports(*column.node);
-        for (const model::Port* port : v.static_ports) {
-            const std::string ip = address_of(*column.node, port->host_network());
-            if (ip.empty() || !port_free(usage.ports, reserved, ip, port->value()))
-                return {fmt::format("network: reserved port collision {}={}", port->label(), port->value())};
+            ++out[at];
+            if (needs.distinct_hosts_job || needs.distinct_hosts_group) break;
+            model::Allocation alloc;
+            alloc.set_namespace_(job_.namespace_());
+            *alloc.mutable_allocated_resources() = std::move(option->resources);
+            add_usage(edit(), alloc);
         }
     }
-    Room out;
-    if (!v.hardware.tasks.empty() && (!updated || v.hardware.device_requests.empty())) {
-        out.hardware = choose_hardware(v, column, usage, out.exhausted);
-        if (!out.hardware) return out;
-    }
-    out.exhausted = column.available.exhausted_by(v.added_to(usage, column));
+    if (overrides) reserved_->withhold();
     return out;
 }
 
-Placer::Scored Placer::score(const GroupView& v, const Column& column, const NodeUsage& usage) const {
-    Scored s;
-    Room space = room(v, column, usage);
-    s.lacks = std::move(space.exhausted);
-    if (!s.lacks.empty()) return s;
-    const auto total = v.added_to(usage, column);
-    const auto append = [&](double value) {
-        s.sum += value;
-        ++s.parts;
-    };
-    s.binpack = spread_algorithm_ ? model::score_spread(column.available, total)
-                                  : model::score_binpack(column.available, total);
-    if (const auto same = column.job_groups.find(v.group->name()); same != column.job_groups.end()) {
-        const auto desired = static_cast<double>(std::max<int64_t>(1, v.group->count()));
-        s.anti_affinity = -static_cast<double>(same->second + 1) / desired;
-        // Keeping batch allocations apart is not worth stranding GPUs.
-        if (any_gpus_ && !spread_algorithm_ && v.hardware.device_requests.empty() &&
-            job_.type() == model::kJobTypeBatch)
-            s.anti_affinity *= kTieBreakWeight;
+bool Placer::fits(const PlaceRequest& request, const model::Node& node) {
+    const auto* candidate = nodes_->find(node.id());
+    if (!candidate || !nodes_->is_eligible(*candidate)) return false;
+    GroupView& group = view(*request.group);
+    group.volumes.set_name(request.name);
+    return group.feasibility.reason(node).empty() && !check_fit(group, *candidate, *candidate->usage).misfit;
+}
+
+bool Placer::suits(const model::TaskGroup& group, const model::Node& node, const AllocRecord& record) {
+    if (!in_pool(job_, node) || !in_datacenters(job_, node)) return false;
+    auto& feasibility = view(group).feasibility;
+    if (feasibility.reason(node).empty()) return true;
+    const auto& before = *record.job;
+    return model::group_update(before, job_, group.name()) == model::GroupUpdate::InPlace &&
+           feasibility.allows_update(node,
+                                     GroupFeasibility(before, *model::find_group(before, group.name())));
+}
+
+AllocSet Placer::staying(const model::TaskGroup& group, const std::vector<AllocPtr>& records) {
+    GroupView& needs = view(group);
+    for (const auto& record : records) stopped(*record);
+    AllocSet out;
+    for (const auto& record : records) {
+        const auto* node = nodes_->find(record->alloc->node_id());
+        needs.volumes.set_name(record->alloc->name());
+        if (!node || !suits(group, *node->node, *record) || !fits_in_place(needs, *node, *record)) continue;
+        restored(*record);
+        out.emplace(record->alloc->id(), record);
     }
-    if (!spread_algorithm_ && (column.has_gpus || !v.hardware.device_requests.empty())) {
-        append(score_packing(v, column, usage, space, s));
-    } else {
-        append(s.binpack);
-        if (s.anti_affinity != 0) append(s.anti_affinity);
+    // Allocations that cannot stay keep running until their replacements are placed, so count their resources
+    // as used again.
+    for (const auto& record : records)
+        if (!out.contains(record->alloc->id())) restored(*record);
+    return out;
+}
+
+bool Placer::fits_in_place(const GroupView& group, const CandidateNode& node,
+                           const AllocRecord& record) const {
+    if (!check_fit(group, node, *node.usage, &record).misfit) return true;
+    // Preempted and lost allocations overfill a node until they have stopped. That displaces nobody.
+    NodeUsage lasting = *node.usage;
+    if (model::runs_to_completion(job_.type())) {  // nor does capacity that is kept for replicas
+        lasting = state_.usage_of(node.id());
+        subtract_usage(lasting, *record.alloc);
     }
-    if (const auto& offer = space.hardware) {
-        if (v.device_weights > 0) append(s.devices = offer->matched / v.device_weights);
-        if (v.several_devices || offer->locality < 0)
-            append(s.locality = static_cast<float>(offer->locality));
-        if (v.prefers_numa) append(s.numa = offer->scattered == 0 ? 1 : 0);
-        // Each step down a list of wishes costs more than all other parts together can give.
-        if (offer->otherwise > 0)
-            s.otherwise = -4 * std::pow(3.0f, static_cast<float>(std::min<size_t>(offer->otherwise, 12)));
-    }
-    if (!v.affinities.empty()) {
-        double matched = 0;
-        for (const auto* a : v.affinities)
-            if (check_affinity(*a, *column.node)) matched += a->has_weight() ? a->weight() : 50;
-        append(s.affinity = v.affinity_weights > 0 ? matched / v.affinity_weights : 0);
-    }
-    s.sum += static_cast<double>(s.otherwise) * s.parts;  // it is added to their mean
-    return s;
+    for (const auto& other : state_.node_allocs(node.id()))
+        if (other->brief.server_terminal && holds_resources(*other)) subtract_usage(lasting, *other->alloc);
+    return !check_fit(group, node, lasting, &record).misfit;
+}
+
+bool Placer::may_evict() const {
+    return evictor_->enabled();
 }
 
 std::map<std::string, bool> Placer::class_eligibility() const {
-    std::map<std::string, bool> out;
-    for (const auto& [name, v] : groups_)
-        for (const auto& [computed_class, reason] : v->feasibility.classes())
-            out[computed_class] |= reason.empty();
-    return out;
+    return groups_->class_eligibility();
 }
 
 bool Placer::escaped() const {
-    for (const auto& [name, v] : groups_)
-        if (v->feasibility.escaped()) return true;
-    return false;
+    return groups_->escaped();
+}
+
+const std::string& Placer::quota() const {
+    return quota_->headroom().name();
+}
+
+bool Placer::has_guarantee() const {
+    return quota_->headroom().has_guarantee();
+}
+
+const std::vector<NodePtr>& Placer::nodes() const {
+    return nodes_->eligible();
 }
 
 }  // namespace drover::server

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Chooses which allocations to evict from a node so that a higher-priority one fits. Used by Placer. Pure.
+// Chooses which allocations to evict from a node so that a higher-priority one fits. Used by Evictor. Pure.
 #pragma once
 #include <functional>
 #include <map>

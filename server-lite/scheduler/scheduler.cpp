@@ -13,6 +13,7 @@
 #include "server-lite/scheduler/forecast.h"
 #include "server-lite/scheduler/gang_end.h"
 #include "server-lite/scheduler/handover.h"
+#include "server-lite/scheduler/kept_capacity.h"
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
@@ -410,7 +411,8 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
         if (input.prepare)
             input.prepare(*work.placer);
         else
-            work.placer->keep_capacity_for_replicas();
+            for (const auto& kept : kept_capacity(work.state, *work.job))
+                work.placer->keep_capacity(kept.on_node, kept.in_quota);
         work.placer->respect(reservations, input.now);
         try {
             (*scheduler)->run(work);

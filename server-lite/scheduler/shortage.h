@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Collects why nodes cannot run a task group. Each Shortage names one requirement, how many nodes miss it,
-// and what the closest node has. Used by Placer::explain(). Pure.
+// and what the closest node has. Used by ShortageExplainer. Pure.
 #pragma once
 #include <map>
 #include <set>

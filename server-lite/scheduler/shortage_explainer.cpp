@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Placer: explains a failed placement by what the nodes lack. It runs once per failed group, so successful
-// placements cost nothing extra.
+#include "server-lite/scheduler/shortage_explainer.h"
+
 #include "base/strings.h"
+#include "model/shortages.h"
 #include "model/status.h"
+#include "server-lite/scheduler/assign.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/fit.h"
-#include "server-lite/scheduler/place_inside.h"
-#include "server-lite/scheduler/shortage.h"
 
 namespace drover::server {
 namespace {
@@ -128,66 +128,108 @@ std::string holder(const State& state, const model::Job& job, const model::Node&
 
 }  // namespace
 
-void Placer::explain_ports(const GroupView& v, const Column& column, Shortages& lacking) const {
-    const auto& node = *column.node;
+void ShortageExplainer::examine(const CandidateNode& node, const Misfit& misfit) {
+    if (misfit.is_infeasible()) return explain_infeasible(node, misfit.label);
+    if (misfit.is_filter()) {
+        if (VolumeMatch::Mismatch mismatch; !group_.volumes.on(*node.node, *node.usage, &mismatch))
+            lacking_.instead(mismatch.what, mismatch.problem, *node.node);
+        return;
+    }
+    if (const auto fault = group_.volumes.fault_on(*node.node); fault && misfit.label == kVolumeFault)
+        return lacking_.instead(fault->what, fault->problem, *node.node);
+    if (is_only_reserved(node))
+        return lacking_.instead(
+            model::kReservedShortage,
+            "reserved for a job ahead in the queue; only a job whose max_run_duration ends in time "
+            "can use it",
+            *node.node);
+    explain_capacity(node);
+    if (misfit.label == kNoNumaNode && ++examined_[misfit.label] <= kExaminedMax)
+        explain_numa(*node.node, *node.hardware, *node.usage, lacking_);
+    // check_fit() does not look for dynamic ports, so a node that passed it may lack them too.
+    const bool may_lack_ports = !misfit || misfit.kind == Misfit::Kind::Ports;
+    if (may_lack_ports && ++ports_examined_ <= kPortsExaminedMax) explain_ports(node);
+}
+
+void ShortageExplainer::put(model::AllocationMetric& metric) {
+    if (nodes_.eligible().empty()) explain_absence();
+    lacking_.put(metric);
+    for (auto& shortage : *metric.mutable_shortages()) explain_preemption(shortage);
+}
+
+void ShortageExplainer::explain_infeasible(const CandidateNode& node, const std::string& label) {
+    if (++examined_[label] > kExaminedMax) return;
+    group_.feasibility.explain(label, *node.node, lacking_);
+    if (label == kMissingDevices)
+        explain_devices(group_.devices.request(), *node.node, *node.hardware, {}, lacking_);
+}
+
+// Returns true if only a reservation keeps the group off the node.
+bool ShortageExplainer::is_only_reserved(const CandidateNode& node) const {
+    return node.reserved() && !check_fit(group_, node, state_.usage_of(node.id())).misfit;
+}
+
+void ShortageExplainer::explain_ports(const CandidateNode& candidate) {
+    const auto& node = *candidate.node;
     const auto reserved = reserved_ports(node);
-    for (const auto* port : v.static_ports) {
+    for (const auto* port : group_.static_ports) {
         const std::string ip = address_of(node, port->host_network());
-        if (ip.empty() || port_free(column.usage->ports, reserved, ip, port->value())) continue;
+        if (ip.empty() || port_free(candidate.usage->ports, reserved, ip, port->value())) continue;
         const std::pair<std::string, int64_t> at{ip, port->value()};
-        lacking.instead(
+        lacking_.instead(
             fmt::format("port {}", port->value()),
-            column.usage->ports.contains(at) ? holder(state_, job_, node, at) : "reserved by the node", node);
+            candidate.usage->ports.contains(at) ? holder(state_, job_, node, at) : "reserved by the node",
+            node);
     }
     int wanted = 0;
-    for (const auto& network : v.group->networks()) wanted += network.dynamic_ports_size();
-    for (const auto& task : v.group->tasks())
+    for (const auto& network : group_.group->networks()) wanted += network.dynamic_ports_size();
+    for (const auto& task : group_.group->tasks())
         for (const auto& network : task.resources().networks()) wanted += network.dynamic_ports_size();
     if (wanted == 0) return;
     const auto [low, high] = dynamic_ports(node);
     int free = 0;
     for (int64_t port = low; port <= high && free < wanted; ++port)
-        free += port_free(column.usage->ports, reserved, address_of(node, ""), port);
+        free += port_free(candidate.usage->ports, reserved, address_of(node, ""), port);
     if (free < wanted)
-        lacking.instead(fmt::format("{} of the ports {}-{}", wanted, low, high), fmt::format("{} free", free),
-                        node);
+        lacking_.instead(fmt::format("{} of the ports {}-{}", wanted, low, high),
+                         fmt::format("{} free", free), node);
 }
 
-void Placer::explain_room(const GroupView& v, const Column& column, Shortages& lacking) const {
-    const auto& node = *column.node;
-    model::Comparable free = column.available;
-    free.subtract(column.usage->used);
-    lacking.amount("cpu", "MHz", v.need.cpu + v.cores * mhz_per_core(node), free.cpu, node);
-    lacking.amount("memory", "MB", v.need.memory_mb, free.memory_mb, node);
-    lacking.amount("disk", "MB", v.need.disk_mb, free.disk_mb, node);
-    if (v.cores > 0)
-        lacking.amount("cores", "", v.cores, static_cast<int64_t>(free_cores(node, *column.usage).size()),
-                       node);
+void ShortageExplainer::explain_capacity(const CandidateNode& candidate) {
+    const auto& node = *candidate.node;
+    model::Comparable free = candidate.available;
+    free.subtract(candidate.usage->used);
+    lacking_.amount("cpu", "MHz", group_.need.cpu + group_.cores * mhz_per_core(node), free.cpu, node);
+    lacking_.amount("memory", "MB", group_.need.memory_mb, free.memory_mb, node);
+    lacking_.amount("disk", "MB", group_.need.disk_mb, free.disk_mb, node);
+    if (group_.cores > 0)
+        lacking_.amount("cores", "", group_.cores,
+                        static_cast<int64_t>(free_cores(node, *candidate.usage).size()), node);
     if (node.node_max_allocs() > 0)
-        lacking.amount("allocations", "", 1, node.node_max_allocs() - column.usage->allocs, node);
-    explain_devices(v.hardware, node, *column.hardware, *column.usage, lacking);
+        lacking_.amount("allocations", "", 1, node.node_max_allocs() - candidate.usage->allocs, node);
+    explain_devices(group_.devices.request(), node, *candidate.hardware, *candidate.usage, lacking_);
 }
 
 // Explains why no node was evaluated: the pool's nodes are not ready, ineligible, or in other datacenters.
-void Placer::explain_absence(Shortages& lacking) const {
+void ShortageExplainer::explain_absence() {
     state_.nodes.each([&](std::string_view, const NodePtr& node) {
         if (!in_pool(job_, *node)) return;
         if (node->status() != model::kNodeStatusReady)
-            lacking.instead("node status ready", node->status(), *node);
+            lacking_.instead("node status ready", node->status(), *node);
         else if (!node_ready(*node))
-            lacking.instead("node eligible", node->has_drain_strategy() ? "draining" : "ineligible", *node);
+            lacking_.instead("node eligible", node->has_drain_strategy() ? "draining" : "ineligible", *node);
         else
-            lacking.instead(
+            lacking_.instead(
                 "datacenter " + join({job_.datacenters().begin(), job_.datacenters().end()}, ", "),
                 node->datacenter(), *node);
     });
 }
 
-void Placer::explain_preemption(const GroupView& v, model::Shortage& shortage) {
-    const auto* column = shortage.asked() > 0 ? column_of(shortage.node_id()) : nullptr;
-    if (!column) return;
-    NodeUsage held, rest = *column->usage;
-    for (const auto& record : preemptible(*column)) {
+void ShortageExplainer::explain_preemption(model::Shortage& shortage) const {
+    const auto* candidate = shortage.asked() > 0 ? nodes_.find(shortage.node_id()) : nullptr;
+    if (!candidate) return;
+    NodeUsage held, rest = *candidate->usage;
+    for (const auto& record : evictor_.preemptible_on(*candidate)) {
         add_usage(held, *record->alloc);
         subtract_usage(rest, *record->alloc);
     }
@@ -196,51 +238,15 @@ void Placer::explain_preemption(const GroupView& v, model::Shortage& shortage) {
                                               {"disk", held.used.disk_mb},
                                               {"cores", std::ssize(held.cores)},
                                               {"allocations", held.allocs}};
-    for (const auto& device_request : v.hardware.device_requests)
+    for (const auto& device_request : group_.devices.request().device_requests)
         for (const auto& option : device_request.options)
             amounts[device_what(option)] =
-                count_devices(v.hardware, device_request, option, *column->hardware, rest).usable -
-                count_devices(v.hardware, device_request, option, *column->hardware, *column->usage).usable;
+                count_devices(group_.devices.request(), device_request, option, *candidate->hardware, rest)
+                    .usable -
+                count_devices(group_.devices.request(), device_request, option, *candidate->hardware,
+                              *candidate->usage)
+                    .usable;
     shortage.set_preemptible(amounts[shortage.what()]);
-}
-
-void Placer::explain(const PlaceRequest& request, model::AllocationMetric& metric) {
-    if (metric.quota_exhausted_size() > 0) return;  // the quota message explains it; the nodes have capacity
-    GroupView& v = view(*request.group);
-    Shortages lacking;
-    std::unordered_map<std::string_view, int> examined;
-    int ports_examined = 0;
-    const auto look = [&](const Column& column, const Scored& s) {
-        const auto& node = *column.node;
-        if (!s.feasible) {
-            if (++examined[s.lacks] > kExaminedMax) return;
-            v.feasibility.explain(s.lacks, node, lacking);
-            if (s.lacks == "missing devices")
-                explain_devices(v.hardware, node, *column.hardware, {}, lacking);
-            return;
-        }
-        if (VolumeMatch::Mismatch mismatch;
-            is_filter(s.lacks) && !v.volumes.on(node, *column.usage, &mismatch))
-            lacking.instead(mismatch.what, mismatch.problem, node);
-        if (const auto fault = v.volumes.fault_on(node); fault && s.lacks == kVolumeFault)
-            return lacking.instead(fault->what, fault->problem, node);
-        if (is_filter(s.lacks) || explain_reservation(v, column, lacking)) return;
-        explain_room(v, column, lacking);
-        if (s.lacks == kNoNumaNode && ++examined[s.lacks] <= kExaminedMax)
-            explain_numa(node, *column.hardware, *column.usage, lacking);
-        const bool ports = s.lacks.empty() || s.lacks.starts_with("network");
-        if (ports && ++ports_examined <= kPortsExaminedMax) explain_ports(v, column, lacking);
-    };
-    if (request.only_node.empty()) {
-        for (size_t i = 0; i < nodes_.size(); ++i) look(columns_[i], ranking_->scored[i]);
-    } else if (const auto* column = column_of(request.only_node);
-               column && index_of(*column) < nodes_.size()) {
-        const auto& reason = v.feasibility.reason(*column->node);
-        look(*column, reason.empty() ? score(v, *column, *column->usage) : Scored{false, reason});
-    }
-    if (nodes_.empty()) explain_absence(lacking);
-    lacking.put(metric);
-    for (auto& shortage : *metric.mutable_shortages()) explain_preemption(v, shortage);
 }
 
 }  // namespace drover::server
