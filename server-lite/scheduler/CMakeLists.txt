@@ -7,6 +7,7 @@ drover_server_module(LIBS re2
     assign.cpp
     avoided_nodes.cpp
     candidate_nodes.cpp
+    constraints.cpp
     device_chooser.cpp
     device_match.cpp
     disconnect.cpp
@@ -66,4 +67,5 @@ drover_server_module(LIBS re2
     version.cpp
     version_placers.cpp
     volume_match.cpp
+    work.cpp
 )

@@ -4,7 +4,7 @@
 // Pure.
 #pragma once
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/work.h"
 
 namespace drover::server {
 

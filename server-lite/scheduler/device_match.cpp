@@ -4,7 +4,7 @@
 #include <cmath>
 
 #include "base/strings.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/constraints.h"
 
 namespace drover::server {
 namespace {

@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server-lite/scheduler/constraints.h"
 #include "server-lite/scheduler/hardware_offer.h"
 #include "server-lite/state/node_pools.h"
 #include "server-lite/state/state.h"
@@ -20,21 +21,6 @@ inline constexpr char kMissingDevices[] = "missing devices";
 bool glob_match(std::string_view pattern, std::string_view text);  // '*' stands for any text
 bool in_datacenters(const model::Job& job, const model::Node& node);
 
-// The value that "${attr.kernel.name}" and the like stand for on the node; a text without "${" is itself.
-// Empty optional: not found.
-std::optional<std::string> resolve_target(std::string_view target, const model::Node& node);
-
-// The address whose ports a host network ("public", "${meta.network}") stands for: its first one, as Nomad
-// takes it. A task that binds every address of the host would collide on the others too, so a taken port is
-// not offered on a second one. Empty: none.
-std::string address_of(const model::Node& node, const std::string& host_network);
-
-// One comparison. distinct_hosts and distinct_property are always true here (node_fit.cpp looks at other
-// allocations).
-bool check_constraint(std::string_view operand, const std::optional<std::string>& left,
-                      const std::optional<std::string>& right);
-bool check_constraint(const model::Constraint& constraint, const model::Node& node);
-bool check_affinity(const model::Affinity& affinity, const model::Node& node);
 // As people read it in metrics: "${attr.kernel.name} = windows".
 std::string constraint_text(const model::Constraint& constraint);
 

@@ -8,11 +8,13 @@
 #include "model/status.h"
 #include "server-lite/scheduler/amounts.h"
 #include "server-lite/scheduler/avoided_nodes.h"
+#include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/forecast_quota.h"
 #include "server-lite/scheduler/node_cache.h"
 #include "server-lite/scheduler/node_outlook.h"
 #include "server-lite/scheduler/oversize.h"
 #include "server-lite/scheduler/preempt.h"
+#include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/reservation.h"
 
 namespace drover::server {

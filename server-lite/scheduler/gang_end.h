@@ -3,7 +3,7 @@
 // deadline; the first report of it stops the remaining members. Pure.
 #pragma once
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/work.h"
 
 namespace drover::server::detail {
 

@@ -4,7 +4,7 @@
 // is derived from the allocations, so a new leader continues where the last one stopped. Pure.
 #pragma once
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/work.h"
 
 namespace drover::server::detail {
 

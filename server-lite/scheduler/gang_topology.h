@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/work.h"
 
 namespace drover::server::detail {
 

@@ -5,8 +5,8 @@
 
 #include "model/isolation.h"
 #include "model/node_faults.h"
+#include "server-lite/scheduler/constraints.h"
 #include "server-lite/scheduler/device_match.h"
-#include "server-lite/scheduler/feasible.h"
 #include "server-lite/state/accounting.h"
 
 namespace drover::server {

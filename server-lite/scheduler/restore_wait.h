@@ -3,7 +3,7 @@
 // work.
 #pragma once
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/work.h"
 
 namespace drover::server::detail {
 

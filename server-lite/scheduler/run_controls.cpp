@@ -121,12 +121,6 @@ bool is_interrupted(const State& state, const model::Job& job, const AllocRecord
     return alloc.desired_transition().migrate() || is_cut_off(state.node(alloc.node_id()).get());
 }
 
-bool finds_further_nodes(StatePtr state, const model::Evaluation& eval, int64_t now) {
-    const auto decision = schedule(
-        {.state = std::move(state), .eval = std::make_shared<const model::Evaluation>(eval), .now = now});
-    return !decision.plan.placements().empty() || decision.blocked.has_value();
-}
-
 namespace {
 
 class IndexSelection {

@@ -3,7 +3,7 @@
 // and `requeue = false`. Pure.
 #pragma once
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/work.h"
 
 namespace drover::server {
 
@@ -15,8 +15,6 @@ using GroupIndexes = std::map<std::string_view, std::vector<int64_t>>;
 GroupAllocs set_aside_indexes(const ReconcileInput& in, GroupIndexes& skipped, Reconciled& out);
 // Returns true if the allocation belongs to the current run, and was or is being preempted or interrupted.
 bool is_interrupted(const State& state, const model::Job& job, const AllocRecord& record);
-// Returns true if the evaluation would start a sysbatch job on further nodes, or wait for their capacity.
-bool finds_further_nodes(StatePtr state, const model::Evaluation& eval, int64_t now);
 
 namespace detail {
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/shortage.h"
 
-#include <algorithm>
+#include "server-lite/scheduler/constraints.h"
 
-#include "server-lite/scheduler/feasible.h"
+#include <algorithm>
 
 namespace drover::server {
 namespace {

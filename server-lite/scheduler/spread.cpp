@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/spread.h"
 
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/constraints.h"
 
 namespace drover::server {
 

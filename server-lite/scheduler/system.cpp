@@ -9,6 +9,7 @@
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/run_controls.h"

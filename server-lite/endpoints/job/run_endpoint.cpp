@@ -16,6 +16,7 @@
 #include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/run_controls.h"
+#include "server-lite/scheduler/scheduler.h"
 #include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 
