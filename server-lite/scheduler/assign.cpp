@@ -26,7 +26,7 @@ std::string assign_ports(const model::TaskGroup& group, const model::Node& node,
             if (const int64_t port = low + (start + step) % range; free(ip, port)) return port;
         return 0;
     };
-    // Of older jobs: a task's own ports, on the default address.
+    // Older jobs declare ports in their tasks. These use the default address.
     for (const auto& task : tasks) {
         if (!asks(task)) continue;
         auto& gets = (*out.mutable_tasks())[task.name()];

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides whether one more allocation of a group fits on a feasible node. The checks run in Nomad's order,
-// and the first that fails is the reason in the placement metrics. Pure.
+// Decides whether one more allocation of a group fits on a feasible node. The first check that fails is the
+// reason in the placement metrics, so ports, devices and capacity are checked in Nomad's order. Pure.
 #pragma once
 #include <optional>
 #include <string>

@@ -238,14 +238,14 @@ void ShortageExplainer::explain_preemption(model::Shortage& shortage) const {
                                               {"disk", held.used.disk_mb},
                                               {"cores", std::ssize(held.cores)},
                                               {"allocations", held.allocs}};
-    for (const auto& device_request : group_.devices.request().device_requests)
-        for (const auto& option : device_request.options)
-            amounts[device_what(option)] =
-                count_devices(group_.devices.request(), device_request, option, *candidate->hardware, rest)
-                    .usable -
-                count_devices(group_.devices.request(), device_request, option, *candidate->hardware,
-                              *candidate->usage)
-                    .usable;
+    const auto& ask = group_.devices.request();
+    for (const auto& device_request : ask.device_requests)
+        for (const auto& option : device_request.options) {
+            const auto usable = [&](const NodeUsage& usage) {
+                return count_devices(ask, device_request, option, *candidate->hardware, usage).usable;
+            };
+            amounts[device_what(option)] = usable(rest) - usable(*candidate->usage);
+        }
     shortage.set_preemptible(amounts[shortage.what()]);
 }
 
