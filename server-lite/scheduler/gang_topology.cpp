@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/gang_topology.h"
 
 #include "model/status.h"
+#include "server-lite/scheduler/constraints.h"
 
 namespace drover::server::detail {
 namespace {
@@ -48,8 +49,7 @@ class DomainSearch {
         }
         auto widest = candidates(required);
         add_fitting(widest, false);
-        if (std::ranges::any_of(demands_,
-                                [&](const auto& one) { return placer_.may_evict(*one.second.group); })) {
+        if (!demands_.empty() && placer_.may_evict()) {
             measure(true);
             // The order stays that of the free capacity, so the domain that needs the fewest victims is
             // first.
