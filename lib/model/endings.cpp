@@ -6,6 +6,7 @@
 #include "base/strings.h"
 #include "model/interruption.h"
 #include "model/status.h"
+#include "model/template_restart.h"
 
 namespace drover::model {
 
@@ -62,7 +63,7 @@ EndCause translate_end_cause(const Allocation& alloc, StopReason reason, EventRu
     const bool failed = alloc.client_status() == kAllocClientFailed;
     if (!failed && alloc.client_status() != kAllocClientComplete) return END_NONE;
     if (alloc.end_cause() != END_NONE) return alloc.end_cause();
-    if (alloc.client_description() == kTimeLimitExceeded) return END_TIMED_OUT;
+    if (reports_time_limit(alloc.client_description())) return END_TIMED_OUT;
     if (failed) {
         for (const auto& [name, task] : alloc.task_states())
             if (end_cause(task) == END_INTERRUPTED) return END_INTERRUPTED;
@@ -144,6 +145,14 @@ bool ended_by_itself(const Allocation& alloc) {
     if (alloc.client_status() != kAllocClientComplete) return false;
     if (alloc.end_cause() != END_NONE) return alloc.end_cause() != END_STOPPED;
     return !server_terminal(alloc) || tasks_ran_to_end(alloc, EventRules::Level3);
+}
+
+bool reports_time_limit(std::string_view client_description) {
+    return client_description == kTimeLimitExceeded;
+}
+
+bool reports_held_restart(std::string_view display_message) {
+    return display_message.starts_with(kRestartHeldPrefix);
 }
 
 bool awaits_missing_node(const Allocation& alloc) {

@@ -31,6 +31,12 @@ EndCause reported_end_cause(const Allocation& report, StopReason reason);
 // Returns true if the client has reported an end that the servers did not ask for.
 bool ended_by_itself(const Allocation& alloc);
 
+// Returns true if an older record's client description stands for END_TIMED_OUT.
+bool reports_time_limit(std::string_view client_description);
+// Returns true if a task event's message reports that a template's restart is held back. That event has no
+// type of its own.
+bool reports_held_restart(std::string_view display_message);
+
 // Returns true for a running allocation that is shown as pending until its node reports after a restore.
 bool awaits_missing_node(const Allocation& alloc);
 // Returns how often the index was replaced after a device failure.

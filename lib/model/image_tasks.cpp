@@ -79,6 +79,18 @@ MapValue prefetch_config(const Task& task, const Node& node) {
     return config;
 }
 
+bool has_interpolation(const MapValue& config) {
+    return std::ranges::any_of(config.fields(), [](const auto& field) {
+        return field.first.find("${") != std::string::npos || has_interpolation(field.second);
+    });
+}
+
+bool has_interpolation(const Value& value) {
+    return value.string_value().find("${") != std::string::npos || has_interpolation(value.map_value()) ||
+           std::ranges::any_of(value.list_value().values(),
+                               [](const Value& one) { return has_interpolation(one); });
+}
+
 bool has_runtime_variables(const Task& task) {
     return !task.secrets().empty() || task.has_vault() || task.identity().env() ||
            std::ranges::any_of(task.identities(), &WorkloadIdentity::env) ||

@@ -35,5 +35,8 @@ std::string prefetch_attribute(std::string_view driver);
 MapValue prefetch_config(const Task& task, const Node& node);
 // Returns true if templates, secrets or tokens add variables when the task starts.
 bool has_runtime_variables(const Task& task);
+// Returns true if any key or string, at any depth, contains "${".
+bool has_interpolation(const MapValue& config);
+bool has_interpolation(const Value& value);
 
 }  // namespace drover::model

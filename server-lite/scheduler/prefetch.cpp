@@ -59,7 +59,7 @@ std::string PrefetchGate::preferred_node(const PlaceWish& wish) const {
     const auto node = state_.node(old.node_id);
     const auto needs_values = [&](const model::Task& task) {
         return model::has_runtime_variables(task) &&
-               model::prefetch_config(task, *node).SerializeAsString().find("${") != std::string::npos;
+               model::has_interpolation(model::prefetch_config(task, *node));
     };
     return node && std::ranges::any_of(wish.group->tasks(), needs_values) ? node->id() : "";
 }

@@ -17,6 +17,7 @@ drover_server_module(
     log_identity.cpp
     namespaces.cpp
     node_pools.cpp
+    packed_tasks.cpp
     removals.cpp
     request_mix.cpp
     restore.cpp

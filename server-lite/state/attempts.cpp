@@ -5,6 +5,7 @@
 #include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
+#include "model/wire_fields.h"
 #include "server-lite/state/run_results.h"
 
 namespace drover::server {
@@ -15,7 +16,8 @@ model::EndCause recorded_end_cause(const AllocRecord& record) {
     if (brief.end_cause != model::END_NONE) return brief.end_cause;
     // The usual older record needs no parsing.
     if (brief.client_status == model::kAllocClientComplete && !brief.server_terminal &&
-        record.alloc.bytes().find(model::kTimeLimitExceeded) == std::string::npos)
+        !model::reports_time_limit(
+            model::wire_text(record.alloc.bytes(), model::Allocation::kClientDescriptionFieldNumber)))
         return model::END_SUCCEEDED;
     return model::end_cause(record.alloc.without(kAllocMetrics | kAllocResources));
 }

@@ -8,6 +8,7 @@
 #include "model/status.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
+#include "server-lite/state/packed_tasks.h"
 #include "server-lite/state/runs.h"
 #include "server-lite/state/stop_budget.h"
 
@@ -151,8 +152,11 @@ bool awaits_restart(const model::TaskState& task) {
 }
 
 bool awaits_restart(const AllocRecord& record) {
-    // Most allocations have never restarted, and searching their bytes is much cheaper than parsing them.
-    if (record.brief.terminal() || record.alloc.bytes().find("Restarting") == std::string::npos) return false;
+    // This runs for every allocation when jobs are listed, so it parses only those that may be restarting.
+    const auto is_restart = [](const PackedEvent& event) { return event.type() == "Restarting"; };
+    if (record.brief.terminal() || !has_task_in_state(record, model::kTaskStatePending) ||
+        !has_task_event(record, is_restart))
+        return false;
     const auto& tasks = record.alloc->task_states();
     return std::any_of(tasks.begin(), tasks.end(),
                        [](const auto& task) { return awaits_restart(task.second); });

@@ -8,6 +8,7 @@
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/packed_tasks.h"
 #include "server-lite/state/stop_waits.h"
 
 namespace drover::server {
@@ -107,8 +108,8 @@ OptionalWait longest_task_wait(const State& state, const model::Job& job, Tracke
         const auto& brief = record->brief;
         keep_longest(cause, unconfirmed_stop(state, *record));
         if (brief.terminal() || brief.client_status == model::kAllocClientUnknown || !record->job) return;
-        // Searching the bytes is much cheaper than parsing them.
-        if (record->alloc.bytes().find(model::kTaskStatePending) == std::string::npos) return;
+        const bool unreported = brief.client_status == model::kAllocClientPending && !brief.has_task_states;
+        if (!unreported && !has_task_in_state(*record, model::kTaskStatePending)) return;
         if (!time.has_reached(brief.create_time + kWaitReportedAfterNs)) return;
         const auto alloc = record->alloc.without(kAllocMetrics | kAllocResources);
         const auto* group = model::find_group(*record->job, alloc.task_group());
@@ -128,9 +129,10 @@ OptionalWait failing_template(const State& state, const model::Job& job) {
         const auto* group = record->brief.terminal() || !record->job
                                 ? nullptr
                                 : model::find_group(*record->job, record->alloc.task_group());
-        if (!group || !has_templates(*group) ||
-            record->alloc.bytes().find(model::kTemplateFailing) == std::string::npos)
-            return;
+        const auto is_failure = [](const PackedEvent& event) {
+            return event.has_detail(model::kTemplateFailing);
+        };
+        if (!group || !has_templates(*group) || !has_task_event(*record, is_failure)) return;
         for (const auto& [name, task] : record->alloc->task_states()) {
             if (task.state() == model::kTaskStateDead) continue;
             for (const auto& [path, event] : model::failing_templates(task))

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/stop_waits.h"
 
+#include "model/endings.h"
 #include "model/status.h"
 #include "model/template_restart.h"
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/drains.h"
 #include "server-lite/state/job_waits.h"
+#include "server-lite/state/packed_tasks.h"
 #include "server-lite/state/serving.h"
 
 namespace drover::server {
@@ -47,13 +49,14 @@ std::optional<model::JobWait> held_deployment(const State& state, const model::J
 
 // Returns when a running task reported that its restart is held back, or 0.
 int64_t restart_held_since(const AllocRecord& record) {
-    if (record.brief.terminal() || record.alloc.bytes().find(model::kRestartHeldPrefix) == std::string::npos)
-        return 0;
+    const auto is_report = [](const auto& event) {
+        return model::reports_held_restart(event.display_message());
+    };
+    if (record.brief.terminal() || !has_task_event(record, is_report)) return 0;
     for (const auto& [name, task] : record.alloc->task_states())
         for (int i = task.events_size() - 1;
              i >= 0 && task.state() == model::kTaskStateRunning && task.events(i).type() != "Started"; --i)
-            if (task.events(i).display_message().starts_with(model::kRestartHeldPrefix))
-                return std::min(task.events(i).time(), record.brief.modify_time);
+            if (is_report(task.events(i))) return std::min(task.events(i).time(), record.brief.modify_time);
     return 0;
 }
 
