@@ -86,7 +86,7 @@ class QueueReport {
 
     void add_blocked(const model::Job& job, const BatchQueue::Entry& entry) {
         const auto forecast = forecast_for(job, entry);
-        const auto reason = queue_reason(*entry.eval, forecast);
+        const auto reason = queue_blocker(*entry.eval, forecast);
         auto row = queued_job(job, reason.kind, reason.description);
         row.set_waiting_since(entry.since);
         row.set_aged(entry.age_level > 0);

@@ -17,20 +17,26 @@
 namespace drover::server {
 namespace {
 
+JobBlocker classified(JobBlocker blocker, const char* kind, JobBlocker::Severity severity) {
+    blocker.kind = kind;
+    blocker.severity = severity;
+    return blocker;
+}
+
 std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
-                                         const model::JobHealth& health, const Diagnosis& diagnosis,
+                                         const model::JobHealth& health, const JobBlocker& diagnosis,
                                          TrackedTime& time) {
     // A job with a retention stays for days after its end, and its failure is the submitter's concern.
     constexpr int64_t kRetainedFailureShownNs = kHour;
     const auto record = job->has_retention() && job->status() == model::kJobStatusDead
                             ? latest_run_record(state, job->namespace_(), job->id())
                             : nullptr;
-    if (diagnosis.cause == Diagnosis::Cause::Placement) time.expire();  // it depends on all nodes
+    if (diagnosis.cause == JobBlocker::Cause::Placement) time.expire();  // it depends on all nodes
     const auto as = [&](const char* kind, JobBlocker::Severity severity) {
         const bool dated = record && time.has_reached(record->finish_time() + kRetainedFailureShownNs);
-        return JobBlocker{kind, dated ? JobBlocker::Routine : severity, diagnosis, false};
+        return classified(diagnosis, kind, dated ? JobBlocker::Routine : severity);
     };
-    const bool by_check = diagnosis.cause == Diagnosis::Cause::Check;
+    const bool by_check = diagnosis.cause == JobBlocker::Cause::Check;
     if (is_impaired(health.last_run_status())) return as("run-failed", JobBlocker::Critical);
     if (health.status() == "failed")
         return as("job-failed", record ? JobBlocker::Warning : JobBlocker::Critical);
@@ -38,18 +44,18 @@ std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
         return as("check-failing", JobBlocker::Critical);
     if (by_check) return as("check-failing", JobBlocker::Warning);
     if (health.status() == "degraded") return as("job-degraded", JobBlocker::Warning);
-    if (diagnosis.cause == Diagnosis::Cause::None) return {};
+    if (diagnosis.cause == JobBlocker::Cause::None) return {};
     return as("job-blocked",
-              diagnosis.cause == Diagnosis::Cause::Dependency ? JobBlocker::Routine : JobBlocker::Warning);
+              diagnosis.cause == JobBlocker::Cause::Dependency ? JobBlocker::Routine : JobBlocker::Warning);
 }
 
-std::optional<JobBlocker> outage_blocker(const State& state, const JobPtr& job, Diagnosis diagnosis) {
+std::optional<JobBlocker> outage_blocker(const State& state, const JobPtr& job, JobBlocker diagnosis) {
     const auto running = version_to_run(state, job);
     const auto* down = group_that_is_down(state, *running);
     if (!down) return {};
     diagnosis.description = fmt::format("No allocation of group {:?} is serving{}{}", down->name(),
                                         diagnosis.description.empty() ? "" : ". ", diagnosis.description);
-    return JobBlocker{"service-down", JobBlocker::Critical, std::move(diagnosis), false};
+    return classified(std::move(diagnosis), "service-down", JobBlocker::Critical);
 }
 
 // Returns a sentence to append if a blocked batch job would not fit even after all other batch work has
@@ -59,7 +65,7 @@ std::string lasting_obstacle(const State& state, const model::Job& job, int64_t 
     const auto blocked = std::ranges::find(evals, model::kEvalStatusBlocked, &model::Evaluation::status);
     if (blocked == evals.end() || waits_for_nodes(state)) return "";
     const model::QueueContext alone;
-    const auto reason = queue_reason(
+    const auto reason = queue_blocker(
         **blocked,
         make_forecast(
             {.state = std::make_shared<const State>(state), .eval = *blocked, .now = now, .queue = &alone},
@@ -84,12 +90,9 @@ bool needs_manual_promotion(const State& state, const model::Deployment& deploym
 std::optional<JobBlocker> deployment_blocker(const State& state, const JobPtr& job, bool explained) {
     const auto latest = state.latest_deployment(job->namespace_(), job->id());
     if (job->stop() || !latest || !is_of_version(*latest, *job)) return {};
-    Diagnosis diagnosis;
+    JobBlocker diagnosis;
     const auto as = [&](const char* kind, const std::string& description) {
-        return JobBlocker{
-            kind,
-            JobBlocker::Warning,
-            {.description = description, .time = latest->modify_time(), .alloc_id = diagnosis.alloc_id}};
+        return make_wait(kind, description, latest->modify_time(), diagnosis.alloc_id);
     };
     const bool paused = latest->status() == model::kDeploymentPaused;
     if (!paused && model::deployment_active(latest->status()) && needs_manual_promotion(state, *latest))
@@ -118,31 +121,34 @@ size_t forecasts_per_report(const State& state) {
     return std::min(kForecastsMax, kNodeVisitsMax / (state.nodes.size() + 1));
 }
 
-QueueReason queue_reason(const model::Evaluation& eval, const model::Forecast& forecast) {
+JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& forecast) {
+    const auto as = [](const char* kind, const std::string& description) {
+        return JobBlocker{.cause = JobBlocker::Cause::Placement, .description = description, .kind = kind};
+    };
     const auto quota = quota_forecast(eval);
     if (quota.outcome() != model::Forecast::UNKNOWN && forecast.outcome() != model::Forecast::NEVER_FITS)
-        return {quota.outcome() == model::Forecast::QUOTA ? "quota" : "never-fits", quota.description()};
+        return as(quota.outcome() == model::Forecast::QUOTA ? "quota" : "never-fits", quota.description());
     for (const auto& [group, metric] : eval.failed_tg_allocs()) {
         if (forecast.outcome() != model::Forecast::UNKNOWN) break;
         if (metric.dimension_exhausted().contains(std::string(kVolumeFault)))
-            return {"capacity", "waiting for a host volume that is unavailable"};
+            return as("capacity", "waiting for a host volume that is unavailable");
         if (metric.dimension_exhausted().contains(kNodeCheckFails))
-            return {"capacity", "waiting for a node whose check fails; see drover health"};
+            return as("capacity", "waiting for a node whose check fails; see drover health");
     }
     switch (forecast.outcome()) {
         case model::Forecast::NEVER_FITS:
-            return {"never-fits", forecast.description()};
+            return as("never-fits", forecast.description());
         case model::Forecast::QUOTA:
-            return {"quota", forecast.description()};
+            return as("quota", forecast.description());
         case model::Forecast::SERVICES:
-            return {"services", "service or system jobs hold the capacity that it needs"};
+            return as("services", "service or system jobs hold the capacity that it needs");
         case model::Forecast::LAPSED:
-            return {"capacity",
-                    "its reservation has lapsed, because work within a quota's guarantee keeps "
-                    "taking the capacity that it needs"};
+            return as("capacity",
+                      "its reservation has lapsed, because work within a quota's guarantee keeps "
+                      "taking the capacity that it needs");
         default:
-            return {"capacity", forecast.estimated() ? "waiting for jobs that have no max_run_duration"
-                                                     : "waiting for other jobs to end"};
+            return as("capacity", forecast.estimated() ? "waiting for jobs that have no max_run_duration"
+                                                       : "waiting for other jobs to end");
     }
 }
 
@@ -156,22 +162,18 @@ std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, cons
     const bool is_critical = !blockers.empty() && blockers[0].severity == JobBlocker::Critical;
     if (!is_critical && health.status() != "running")
         if (auto blocker = outage_blocker(state, job, diagnosis)) blockers.push_back(std::move(*blocker));
-    if (!blockers.empty() && blockers[0].cause.cause == Diagnosis::Cause::Placement &&
+    if (!blockers.empty() && blockers[0].cause == JobBlocker::Cause::Placement &&
         job->type() == model::kJobTypeBatch && forecasts_left > 0) {
         --forecasts_left;
-        blockers[0].cause.description += lasting_obstacle(state, *job, time.now());
+        blockers[0].description += lasting_obstacle(state, *job, time.now());
     }
     if (auto blocker = deployment_blocker(state, job, !blockers.empty()))
         blockers.push_back(std::move(*blocker));
-    const auto add = [&](const model::JobWait& wait, JobBlocker::Severity severity) {
-        blockers.push_back(
-            {wait.kind(),
-             severity,
-             {.description = wait.description(), .time = wait.time(), .alloc_id = wait.alloc_id()}});
-    };
-    for (const auto& wait : job_waits(state, *job, time)) add(wait, JobBlocker::Warning);
-    // The run has a problem of its own.
-    if (const auto wait = longest_wait_of_runs(state, *job, time)) add(*wait, JobBlocker::Routine);
+    for (auto& wait : job_waits(state, *job, time)) blockers.push_back(std::move(wait));
+    if (auto wait = longest_wait_of_runs(state, *job, time)) {
+        wait->severity = JobBlocker::Routine;  // the run has a problem of its own
+        blockers.push_back(std::move(*wait));
+    }
     return blockers;
 }
 

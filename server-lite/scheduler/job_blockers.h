@@ -8,25 +8,15 @@
 
 namespace drover::server {
 
-struct JobBlocker {
-    enum Severity { Routine, Warning, Critical };  // a routine one is shown only with its job
-    std::string kind;                              // docs/operating/health.md lists them
-    Severity severity;
-    Diagnosis cause;
-    bool is_wait = true;  // false if it explains the job's health status; the last of these does so best
-};
-
 // Explaining a blocked batch job takes a forecast, which is expensive. Returns how many one report may make.
 size_t forecasts_per_report(const State& state);
-// `health` must be from the same state. A result that depends on rows that ChangedJobs does not attribute to
-// this job must expire `time`.
+// Of the blockers that are not waits, the last explains the health status best. `health` must be from the
+// same state. A result that depends on rows that ChangedJobs does not attribute to this job must expire
+// `time`.
 std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, const model::JobHealth& health,
                                      TrackedTime& time, size_t& forecasts_left);
 
-// Why a blocked batch job waits. The queue shows this too.
-struct QueueReason {
-    std::string kind, description;
-};
-QueueReason queue_reason(const model::Evaluation& eval, const model::Forecast& forecast);
+// Explains why a blocked batch job waits. The kind is the reason that the queue shows.
+JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& forecast);
 
 }  // namespace drover::server

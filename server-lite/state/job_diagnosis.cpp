@@ -59,14 +59,14 @@ bool stopped_while_crashing(const AllocRecord& record) {
 }
 
 // Diagnoses the most recently modified allocation of a job that `matches`.
-Diagnosis diagnose_latest(const State& state, const std::string& key,
-                          const std::function<bool(const AllocRecord&)>& matches) {
+JobBlocker diagnose_latest(const State& state, const std::string& key,
+                           const std::function<bool(const AllocRecord&)>& matches) {
     AllocPtr latest;
     state.allocs.each_in(Allocs::ByJob, key, [&](const AllocPtr& record) {
         if ((!latest || record->brief.modify_index > latest->brief.modify_index) && matches(*record))
             latest = record;
     });
-    return latest ? diagnose_alloc(*latest) : Diagnosis();
+    return latest ? diagnose_alloc(*latest) : JobBlocker();
 }
 
 std::string exhaustion_text(const std::string& dimension) {
@@ -87,12 +87,12 @@ std::string filter_text(const model::AllocationMetric& metric, const std::string
     return fmt::format("{} (`drover job status` shows why)", join(unhealthy, " or "));
 }
 
-Diagnosis diagnose_evaluation(const model::Evaluation& eval) {
+JobBlocker diagnose_evaluation(const model::Evaluation& eval) {
     std::vector<std::string> groups;
     for (const auto& [group, metric] : eval.failed_tg_allocs())
         groups.push_back(fmt::format("Cannot place group \"{}\": {}", group, placement_obstacles(metric)));
     std::ranges::sort(groups);
-    return {Diagnosis::Cause::Placement, summary_line(join(groups, ". ")), eval.create_time()};
+    return {JobBlocker::Cause::Placement, summary_line(join(groups, ". ")), eval.create_time()};
 }
 
 // The scheduler does not look at such nodes, although they may be the only ones that meet the constraints.
@@ -110,7 +110,7 @@ std::string ineligible_nodes_note(const State& state, const model::Job& job, con
                                     count == 1 ? "node is" : "nodes are");
 }
 
-Diagnosis diagnose_placement(const State& state, const model::Job& job) {
+JobBlocker diagnose_placement(const State& state, const model::Job& job) {
     EvalPtr latest;
     bool blocked = model::runs_on_every_node(job.type());  // these need no blocked evaluation
     for (const auto& eval : state.job_evals(job.namespace_(), job.id())) {
@@ -121,19 +121,19 @@ Diagnosis diagnose_placement(const State& state, const model::Job& job) {
             latest = eval;
     }
     if (!blocked) return {};
-    if (!latest) return {Diagnosis::Cause::Placement, "Waiting for capacity", job.submit_time()};
+    if (!latest) return {JobBlocker::Cause::Placement, "Waiting for capacity", job.submit_time()};
     auto diagnosis = diagnose_evaluation(*latest);
     diagnosis.description += ineligible_nodes_note(state, job, *latest);
     return diagnosis;
 }
 
-Diagnosis diagnose_checks(const State& state, const model::Job& job) {
+JobBlocker diagnose_checks(const State& state, const model::Job& job) {
     for (const auto& service : failing_services(state, job))
         for (const auto& check : service->checks()) {
             if (check.status() != model::kServiceCritical) continue;
             const auto text =
                 model::failing_check_text(service->service_name(), check.name(), check.output());
-            return {Diagnosis::Cause::Check, summary_line(text), 0, service->alloc_id(),
+            return {JobBlocker::Cause::Check, summary_line(text), 0, service->alloc_id(),
                     service->task_name()};
         }
     return {};
@@ -149,14 +149,14 @@ bool impairs(const model::JobHealth& health, const AllocRecord& record) {
     return awaits_restart(record);
 }
 
-Diagnosis diagnose_own_health(const State& state, const model::Job& job, const model::JobHealth& health) {
+JobBlocker diagnose_own_health(const State& state, const model::Job& job, const model::JobHealth& health) {
     const bool impaired = is_impaired(health.status());
     if (!impaired && health.status() != "waiting" && health.status() != "skipped" && health.unhealthy() == 0)
         return {};
     if (const auto hold = dependency_hold(state, job); !hold.empty())
-        return {Diagnosis::Cause::Dependency, summary_line(hold), job.submit_time()};
+        return {JobBlocker::Cause::Dependency, summary_line(hold), job.submit_time()};
     if (!impaired && has_held_work(state.summary(job.namespace_(), job.id()).get()))
-        return {Diagnosis::Cause::Dependency,
+        return {JobBlocker::Cause::Dependency,
                 summary_line("The job is held. To let it start, run: drover job release " + job.id()),
                 job.submit_time()};
     const auto key = Jobs::key(job);
@@ -174,7 +174,7 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
                   record.brief.stop_reason == model::STOP_NODE_LOST)));
     });
     if (!found.description.empty()) return found;
-    return {Diagnosis::Cause::Allocation,
+    return {JobBlocker::Cause::Allocation,
             fmt::format("{} of {} allocation{} running or complete", health.running() + health.complete(),
                         health.desired(), health.desired() == 1 ? " is" : "s are")};
 }
@@ -213,11 +213,11 @@ std::string summary_line(std::string_view text) {
 }
 
 // Blames the task that failed first, since its failure stops the others.
-Diagnosis diagnose_alloc(const AllocRecord& record) {
+JobBlocker diagnose_alloc(const AllocRecord& record) {
     const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
-    Diagnosis found{Diagnosis::Cause::Allocation,
-                    fmt::format("Allocation {:.8} is {}", alloc.id(), alloc.client_status()),
-                    alloc.modify_time(), alloc.id()};
+    JobBlocker found{JobBlocker::Cause::Allocation,
+                     fmt::format("Allocation {:.8} is {}", alloc.id(), alloc.client_status()),
+                     alloc.modify_time(), alloc.id()};
     if (timed_out(record))
         found.description = fmt::format("Allocation {:.8} reached its time limit", alloc.id());
     else if (alloc.desired_status() == model::kAllocDesiredEvict)
@@ -244,7 +244,7 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
     return found;
 }
 
-Diagnosis diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health) {
+JobBlocker diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health) {
     if (is_impaired(health.last_run_status())) {
         const auto run = state.job(job.namespace_(), health.last_run_id());
         return diagnose_own_health(state, *run, job_health(state, *run));
@@ -252,7 +252,7 @@ Diagnosis diagnose_job(const State& state, const model::Job& job, const model::J
     return diagnose_own_health(state, job, health);
 }
 
-Diagnosis diagnose_deployment(const State& state, const model::Deployment& deployment) {
+JobBlocker diagnose_deployment(const State& state, const model::Deployment& deployment) {
     auto found = diagnose_latest(state, job_key(deployment.namespace_(), deployment.job_id()),
                                  [&](const AllocRecord& record) {
                                      return record.brief.deployment_id == deployment.id() &&

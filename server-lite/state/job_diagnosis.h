@@ -5,19 +5,26 @@
 
 namespace drover::server {
 
-struct Diagnosis {
-    enum class Cause { None, Allocation, Check, Placement, Dependency };
+// One thing that keeps a job from running as submitted.
+struct JobBlocker {
+    // All causes but `Wait` explain the job's health status. A wait is listed beside that status.
+    enum class Cause { None, Allocation, Check, Placement, Dependency, Wait };
+    enum Severity { Routine, Warning, Critical };  // a routine one is shown only with its job
+
     Cause cause = Cause::None;
     std::string description = {};
     int64_t time = 0;  // Unix ns; 0 if unknown
     std::string alloc_id = {};
     std::string task = {};
+    // The diagnose functions leave these to job_blockers(). docs/operating/health.md lists the kinds.
+    std::string kind = {};
+    Severity severity = Warning;
 };
 
 // Explains `health`, which must be from the same state. For a parent job, explains its last run.
-Diagnosis diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health);
+JobBlocker diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health);
 // Returns the latest task failure among a deployment's allocations, or else a failed placement.
-Diagnosis diagnose_deployment(const State& state, const model::Deployment& deployment);
+JobBlocker diagnose_deployment(const State& state, const model::Deployment& deployment);
 
 // Begins the shortage of a sticky volume whose data is elsewhere.
 inline constexpr std::string_view kClaimedElsewhere = "claimed on another node,";
@@ -27,6 +34,6 @@ std::string placement_obstacles(const model::AllocationMetric& metric);
 // Returns the text as one line of limited length.
 std::string summary_line(std::string_view text);
 // Explains why an allocation failed or restarts.
-Diagnosis diagnose_alloc(const AllocRecord& record);
+JobBlocker diagnose_alloc(const AllocRecord& record);
 
 }  // namespace drover::server

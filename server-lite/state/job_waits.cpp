@@ -7,17 +7,16 @@
 #include "model/template_errors.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
-#include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/packed_tasks.h"
 #include "server-lite/state/stop_waits.h"
 
 namespace drover::server {
 namespace {
 
-using OptionalWait = std::optional<model::JobWait>;
+using OptionalWait = std::optional<JobBlocker>;
 
 void keep_longest(OptionalWait& longest, OptionalWait other) {
-    if (other && (!longest || other->time() < longest->time())) longest = std::move(other);
+    if (other && (!longest || other->time < longest->time)) longest = std::move(other);
 }
 
 // Returns a pending task's latest event that is about its start, or null.
@@ -114,12 +113,11 @@ OptionalWait longest_task_wait(const State& state, const model::Job& job, Tracke
         const auto alloc = record->alloc.without(kAllocMetrics | kAllocResources);
         const auto* group = model::find_group(*record->job, alloc.task_group());
         auto wait = group ? alloc_wait(*group, alloc) : OptionalWait();
-        if (!wait || !time.has_reached(wait->time() + kWaitReportedAfterNs)) return;
+        if (!wait || !time.has_reached(wait->time + kWaitReportedAfterNs)) return;
         ++count;
         keep_longest(longest, std::move(wait));
     });
-    if (longest && count > 1)
-        *longest->mutable_description() += fmt::format(" ({} allocations are waiting)", count);
+    if (longest && count > 1) longest->description += fmt::format(" ({} allocations are waiting)", count);
     return cause ? cause : longest;
 }
 
@@ -203,14 +201,13 @@ OptionalWait skipped_launches(const State& state, const model::Job& job) {
 
 }  // namespace
 
-model::JobWait make_wait(const char* kind, std::string_view description, int64_t time,
-                         const std::string& alloc_id) {
-    model::JobWait wait;
-    wait.set_kind(kind);
-    wait.set_description(summary_line(description));
-    wait.set_time(time);
-    wait.set_alloc_id(alloc_id);
-    return wait;
+JobBlocker make_wait(const char* kind, std::string_view description, int64_t time,
+                     const std::string& alloc_id) {
+    return {.cause = JobBlocker::Cause::Wait,
+            .description = summary_line(description),
+            .time = time,
+            .alloc_id = alloc_id,
+            .kind = kind};
 }
 
 bool has_templates(const model::TaskGroup& group) {
@@ -218,8 +215,8 @@ bool has_templates(const model::TaskGroup& group) {
                                [](const model::Task& task) { return !task.templates().empty(); });
 }
 
-std::vector<model::JobWait> job_waits(const State& state, const model::Job& job, TrackedTime& time) {
-    std::vector<model::JobWait> waits;
+std::vector<JobBlocker> job_waits(const State& state, const model::Job& job, TrackedTime& time) {
+    std::vector<JobBlocker> waits;
     if (job.stop()) return waits;
     waits = stop_waits(state, job, time);
     if (auto wait = failing_template(state, job)) waits.push_back(std::move(*wait));
@@ -230,8 +227,7 @@ std::vector<model::JobWait> job_waits(const State& state, const model::Job& job,
     return waits;
 }
 
-std::optional<model::JobWait> longest_wait_of_runs(const State& state, const model::Job& job,
-                                                   TrackedTime& time) {
+std::optional<JobBlocker> longest_wait_of_runs(const State& state, const model::Job& job, TrackedTime& time) {
     if (!model::is_periodic(job) && !model::is_parameterized(job)) return {};
     OptionalWait longest;
     for (const auto& run : state.unfinished_children(job.namespace_(), job.id()))

@@ -24,8 +24,8 @@ bool is_worth_reporting(const StopRefusal& refusal, int64_t since, int64_t now) 
            started_after_failure(*awaited.alloc);
 }
 
-std::optional<model::JobWait> held_deployment(const State& state, const model::Job& job,
-                                              const model::TaskGroup& group, TrackedTime& time) {
+std::optional<JobBlocker> held_deployment(const State& state, const model::Job& job,
+                                          const model::TaskGroup& group, TrackedTime& time) {
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (!deployment || deployment->status() != model::kDeploymentRunning) return {};
     const auto version = state.job_version(job.namespace_(), job.id(), deployment->job_version());
@@ -68,8 +68,8 @@ bool has_dropped_events(const AllocRecord& record) {
     });
 }
 
-std::optional<model::JobWait> held_template_change(const State& state, const model::Job& job,
-                                                   const model::TaskGroup& group, TrackedTime& time) {
+std::optional<JobBlocker> held_template_change(const State& state, const model::Job& job,
+                                               const model::TaskGroup& group, TrackedTime& time) {
     if (!has_templates(group)) return {};
     auto allocs = state.job_allocs(job.namespace_(), job.id());
     std::erase_if(allocs, [&](const AllocPtr& one) { return one->alloc.task_group() != group.name(); });
@@ -99,8 +99,8 @@ std::optional<model::JobWait> held_template_change(const State& state, const mod
 }
 
 // Reports a drain that has moved none of the group's allocations for a minute.
-std::optional<model::JobWait> held_drain(const State& state, const model::Job& job,
-                                         const model::TaskGroup& group, TrackedTime& time) {
+std::optional<JobBlocker> held_drain(const State& state, const model::Job& job, const model::TaskGroup& group,
+                                     TrackedTime& time) {
     int64_t last_placed = 0;
     AllocPtr draining;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
@@ -156,8 +156,8 @@ UpdateOutlook update_outlook(const State& state, const model::Deployment& deploy
     return {.refusal = budget.check(*outdated.front())};
 }
 
-std::vector<model::JobWait> stop_waits(const State& state, const model::Job& job, TrackedTime& time) {
-    std::vector<model::JobWait> waits;
+std::vector<JobBlocker> stop_waits(const State& state, const model::Job& job, TrackedTime& time) {
+    std::vector<JobBlocker> waits;
     if (model::runs_to_completion(job.type())) return waits;
     for (const auto find : {held_deployment, held_template_change, held_drain})
         for (const auto& group : job.task_groups())

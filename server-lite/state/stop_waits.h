@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the updates, drains and template changes that the stop budget holds back. Pure.
 #pragma once
+#include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/stop_budget.h"
 #include "server-lite/state/tracked_time.h"
 
@@ -15,6 +16,6 @@ UpdateOutlook update_outlook(const State& state, const model::Deployment& deploy
                              int64_t now);
 
 // Returns at most one wait of each kind, with its cause, its deadline and the way to override it.
-std::vector<model::JobWait> stop_waits(const State& state, const model::Job& job, TrackedTime& time);
+std::vector<JobBlocker> stop_waits(const State& state, const model::Job& job, TrackedTime& time);
 
 }  // namespace drover::server

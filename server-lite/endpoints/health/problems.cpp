@@ -51,9 +51,11 @@ class ProblemSubject {
         problem.set_namespace_(job_->namespace_());
         problem.set_job_id(job_->id());
     }
-    void add(const char* kind, const char* severity, const Diagnosis& diagnosis) const {
-        add(kind, severity, diagnosis.description, diagnosis.time);
-        out_.back().set_alloc_id(diagnosis.alloc_id);
+    void add(const JobBlocker& blocker) const {
+        add(blocker.kind.c_str(),
+            blocker.severity == JobBlocker::Critical ? kSeverityCritical : kSeverityWarning,
+            blocker.description, blocker.time);
+        out_.back().set_alloc_id(blocker.alloc_id);
     }
 
  private:
@@ -258,11 +260,7 @@ ProblemVector find_job_problems(const State& state, std::string_view key, Tracke
                             "Run on that node: drover doctor",
                             node->name()));
     for (const auto& blocker : job_blockers(state, job, job_health(state, *job), time, forecasts))
-        if (blocker.severity != JobBlocker::Routine)
-            ProblemSubject(out, *job).add(
-                blocker.kind.c_str(),
-                blocker.severity == JobBlocker::Critical ? kSeverityCritical : kSeverityWarning,
-                blocker.cause);
+        if (blocker.severity != JobBlocker::Routine) ProblemSubject(out, *job).add(blocker);
     return out;
 }
 

@@ -5,7 +5,6 @@
 #include "server-lite/scheduler/job_blockers.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
-#include "server-lite/state/job_waits.h"
 
 namespace drover::server {
 namespace {
@@ -75,15 +74,18 @@ Status job_list_with_health(const cluster::ListRequest& request, const State& st
         auto& health = *stub.mutable_health();
         health = job_health(state, *job);
         if (!read_job || !scope.caller().rights.may(*read_job, stub.namespace_())) continue;
-        for (const auto& [kind, severity, cause, is_wait] :
-             job_blockers(state, job, health, time, forecasts)) {
-            if (is_wait) {
-                *health.add_waits() = make_wait(kind.c_str(), cause.description, cause.time, cause.alloc_id);
+        for (const auto& blocker : job_blockers(state, job, health, time, forecasts)) {
+            if (blocker.cause == JobBlocker::Cause::Wait) {
+                auto& wait = *health.add_waits();
+                wait.set_kind(blocker.kind);
+                wait.set_description(summary_line(blocker.description));
+                wait.set_time(blocker.time);
+                wait.set_alloc_id(blocker.alloc_id);
                 continue;
             }
-            health.set_description(cause.description);
-            health.set_alloc_id(cause.alloc_id);
-            health.set_task(cause.task);
+            health.set_description(blocker.description);
+            health.set_alloc_id(blocker.alloc_id);
+            health.set_task(blocker.task);
         }
     }
     return {};
