@@ -20,6 +20,7 @@
 #include "agent/storage/volumes/disk.h"
 #include "agent/storage/volumes/volume_monitor.h"
 #include "base/clock.h"
+#include "base/error_reason.h"
 #include "base/files.h"
 #include "model/volumes.h"
 
@@ -141,7 +142,7 @@ Result<ports::NodePort::Pieces> NodeService::pack_disk(const std::string& alloc_
                                                        bool hard_links) {
     const auto right = model::disk_token(sources_.node_secret, alloc_id);
     if (token.size() != right.size() || CRYPTO_memcmp(token.data(), right.data(), right.size()) != 0)
-        return Error(Code::PermissionDenied, "Permission denied");
+        return permission_denied_error();
     DROVER_TRY(const auto found, runner(alloc_id));
     if (!found->over()) return make_error(Code::Unavailable, "allocation {:?} has not ended", alloc_id);
     DROVER_TRY(auto dir, Directory::open(found->dir().path()));

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/clock.h"
+#include "base/error_reason.h"
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "base/uuid.h"
@@ -38,7 +39,8 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         std::shared_ptr<const Message> request;
         Done done;
         std::vector<std::string> tried;
-        std::vector<std::string> reasons;             // why they failed, without duplicates
+        std::vector<std::string> messages;  // why they failed, without duplicates
+        std::vector<ErrorReason> causes;
         std::shared_ptr<ports::CancelToken> attempt;  // of the present try
         bool cancelled = false;
     };
@@ -104,15 +106,16 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
             }
         }
         if (stopping) return call->done(make_error(Code::Cancelled, "call was cancelled"));
-        if (!server && (last.message() == ports::kNoLeader || last.code() == Code::FailedPrecondition))
+        if (!server && (reason_of(last) == ErrorReason::NoLeader || last.code() == Code::FailedPrecondition))
             return call->done(last);
         if (!server && call->tried.empty())
             return call->done(
                 Error(Code::Unavailable, "no servers are known yet; see client.servers and server_join"));
         if (!server) {
             std::sort(call->tried.begin(), call->tried.end());
-            return call->done(make_error(Code::Unavailable, "no server reachable (tried {}): {}",
-                                         join(call->tried, ", "), join(call->reasons, "; ")));
+            return call->done(with_reason(make_error(Code::Unavailable, "no server reachable (tried {}): {}",
+                                                     join(call->tried, ", "), join(call->messages, "; ")),
+                                          ErrorReason::NoServerReachable, call->causes));
         }
         server->call(
             *call->method, call->request, 0,
@@ -154,8 +157,9 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         }
         if (result) return call->done(std::move(result));
         if (stopping) return call->done(make_error(Code::Cancelled, "call was cancelled"));
-        if (!contains(call->reasons, result.error().message()))
-            call->reasons.push_back(result.error().message());
+        if (!contains(call->messages, result.error().message()))
+            call->messages.push_back(result.error().message());
+        call->causes.push_back(reason_of(result.error()));
         if (failed) return attempt(call, result.error());
         call->done(std::move(result));
     }

@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "agent/link/known_servers.h"
+#include "base/error_reason.h"
 #include "base/files.h"
 
 namespace drover::agent {
@@ -56,6 +57,11 @@ class FakeServer : public grpc::CallbackGenericService {
                 ++server_.answered;
                 if (request.job_id() == "hang") return;
                 if (server_.shuts_down) return finish(grpc::Status(grpc::StatusCode::CANCELLED, "the end"));
+                if (request.job_id() == "refused")
+                    return finish(grpc::Status(grpc::StatusCode::UNAUTHENTICATED, "no", "machine-removed"));
+                if (request.job_id() == "refused by an older server")
+                    return finish(grpc::Status(grpc::StatusCode::UNAUTHENTICATED,
+                                               "the certificate of this connection expired on Monday"));
                 if (request.job_id() == "missing")
                     return finish(grpc::Status(grpc::StatusCode::NOT_FOUND, "job not found"));
                 cluster::JobGetResponse response;
@@ -120,6 +126,17 @@ TEST(RemoteCluster, LeavesAServerThatKnowsOfNoLeader) {
     for (int i = 0; i < 3; ++i) EXPECT_TRUE(get(*cluster, "web"));
     server.has_leader = false;
     EXPECT_EQ(get(*cluster, "web").error().message(), "No cluster leader") << "what clients match";
+}
+
+TEST(RemoteCluster, ReportsWhyTheServersRefused) {
+    FakeServer server;
+    auto cluster = *RemoteCluster::create({server.address()});
+    const auto removed = get(*cluster, "refused").error();
+    EXPECT_EQ(reason_of(removed), ErrorReason::NoServerReachable);
+    EXPECT_TRUE(is_caused_by(removed, ErrorReason::MachineRemoved));
+    const auto expired = get(*cluster, "refused by an older server").error();
+    EXPECT_TRUE(is_caused_by(expired, ErrorReason::PeerRefused));
+    EXPECT_FALSE(is_caused_by(expired, ErrorReason::CertificateExpired)) << "the server's own is valid";
 }
 
 TEST(RemoteCluster, LeavesAServerThatShutsDown) {

@@ -11,6 +11,7 @@
 #include "http/connection.h"
 #include "model/feature_level.h"
 #include "model/json/json.h"
+#include "ports/reason_codec.h"
 
 namespace drover::api {
 namespace {
@@ -70,6 +71,11 @@ uint64_t HttpReply::index() const {
 std::string HttpReply::next_token() const {
     auto it = headers.find("x-nomad-nexttoken");
     return it == headers.end() ? "" : it->second;
+}
+
+ErrorReason HttpReply::reason() const {
+    auto it = headers.find(to_lower(ports::kReasonHeader));
+    return ports::decode_reason(it == headers.end() ? "" : it->second, trim(body));
 }
 
 std::string encode_query(const QueryParams& query) {
@@ -161,7 +167,7 @@ std::string target_of(std::string_view path, QueryParams query, const ClientOpti
 
 Result<HttpReply> expect_success(Result<HttpReply> reply) {
     if (!reply || (reply->status >= 200 && reply->status < 300)) return reply;
-    auto error = response_error(reply->status, reply->body);
+    auto error = response_error(*reply);
     return reply->outcome_unknown ? with_unknown_outcome(std::move(error)) : error;
 }
 
@@ -222,7 +228,7 @@ Status Client::check_agent_knows(const google::protobuf::Message& request) {
     };
     // A reverse proxy may refuse all such requests.
     if (status(required.server) != 404 || status(model::kBaseFeatureLevel) != 200) return {};
-    return make_error(Code::FailedPrecondition,
+    return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
                       "{} needs feature level {}, and the older agent at {} would drop it: upgrade that "
                       "agent, or use a server's address",
                       required.feature, required.server, address());

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/result.h"
+#include "base/error_reason.h"
 #include "http/connection.h"
 #include "http/proxy.h"
 #include "http/tls.h"
@@ -60,6 +60,7 @@ struct HttpReply {
 
     uint64_t index() const;  // X-Nomad-Index; 0 when absent
     std::string next_token() const;
+    ErrorReason reason() const;  // for an unsuccessful status
 };
 
 class Client {

@@ -11,6 +11,7 @@
 #include "base/strings.h"
 #include "http/stream.h"
 #include "model/json/json.h"
+#include "ports/reason_codec.h"
 
 namespace drover::api {
 namespace {
@@ -80,8 +81,12 @@ Result<void> ExecCall::State::handshake(Client& client, const std::string& targe
     }
     io.restart();
     if (!*done) return {};
-    if (*done == websocket::error::upgrade_declined)
-        return response_error(Code::Unknown, static_cast<int>(response.result_int()), response.body());
+    if (*done == websocket::error::upgrade_declined) {
+        HttpReply reply{static_cast<int>(response.result_int()), {}, response.body()};
+        for (const auto& field : response)
+            reply.headers[to_lower(std::string(field.name_string()))] = std::string(field.value());
+        return response_error(Code::Unknown, reply);
+    }
     return make_error(Code::Unavailable, "the connection failed: {}", done->message());
 }
 
@@ -164,10 +169,10 @@ void ExecCall::State::beat() {
 void ExecCall::State::read() {
     ws.async_read(buffer, [self = shared_from_this()](error_code error, size_t) {
         if (self->ended) return;
-        if (error == websocket::error::closed && !self->ws.reason().reason.empty())
-            return self->end(make_error(
-                Code::Unknown, "{}",
-                std::string_view(self->ws.reason().reason.data(), self->ws.reason().reason.size())));
+        if (error == websocket::error::closed && !self->ws.reason().reason.empty()) {
+            const std::string text(self->ws.reason().reason.data(), self->ws.reason().reason.size());
+            return self->end(with_reason(Error(Code::Unknown, text), ports::decode_reason("", text)));
+        }
         if (error)
             return self->end(make_error(Code::Unavailable,
                                         "the connection was lost before the exit code was received: {}",

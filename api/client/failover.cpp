@@ -115,7 +115,7 @@ Result<HttpReply> FailoverRequest::attempt_at(const ServerSelector::Server& serv
     };
     auto reply = send_watched();
     // The upload was slow, or this server's clock is behind the leader's. Nothing has been applied.
-    if (is_first && reply && reply->status >= 400 && reply->body.starts_with(ports::kRequestExpired)) {
+    if (is_first && reply && reply->status >= 400 && reply->reason() == ErrorReason::RequestExpired) {
         delivery_.headers.clear();
         return send_watched();
     }

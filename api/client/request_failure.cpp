@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/client/request_failure.h"
 
+#include "api/client/client.h"
 #include "base/strings.h"
 
 namespace drover::api {
@@ -33,13 +34,18 @@ std::string ErrorResponse::message() const {
     return fmt::format("Unexpected response code: {} ({})", status, body);
 }
 
-Error response_error(int status, std::string_view body) {
-    return response_error(code_of_status(status), status, body);
+Error response_error(const HttpReply& reply) {
+    return response_error(code_of_status(reply.status), reply);
 }
 
-Error response_error(Code code, int status, std::string_view body) {
-    const ErrorResponse response{status, valid_utf8(std::string(trim(body)))};
+Error response_error(Code code, const HttpReply& reply) {
+    const ErrorResponse response{reply.status, valid_utf8(std::string(trim(reply.body))), reply.reason()};
     return Error(code, response.message()).with_detail(response);
+}
+
+ErrorReason request_reason(const Error& error) {
+    const auto* response = error.detail<ErrorResponse>();
+    return response ? response->reason : reason_of(error);
 }
 
 Error no_response_error(Error error, const std::string& address) {

@@ -4,14 +4,18 @@
 #include <string>
 #include <string_view>
 
+#include "base/error_reason.h"
 #include "http/failure.h"
 
 namespace drover::api {
+
+struct HttpReply;
 
 // The agent responded with an unsuccessful status.
 struct ErrorResponse {
     int status = 0;
     std::string body;
+    ErrorReason reason = ErrorReason::None;
 
     std::string message() const;
 };
@@ -24,8 +28,11 @@ struct NoResponse {
 };
 
 // The code follows from the status: 404 is NotFound, 403 is PermissionDenied, and so on.
-Error response_error(int status, std::string_view body);
-Error response_error(Code code, int status, std::string_view body);
+Error response_error(const HttpReply& reply);
+Error response_error(Code code, const HttpReply& reply);
+
+// Returns the reason of any error of the API client, whether the agent or the client itself reported it.
+ErrorReason request_reason(const Error& error);
 
 // Marks an error of the HTTP client as a failure to reach the agent at `address`.
 Error no_response_error(Error error, const std::string& address);

@@ -19,17 +19,17 @@ bool has_timed_out(const Error& error) {
 
 }  // namespace
 
-// Servers report these with status 500, like most refusals, so only the text tells them apart.
+// Servers report these with status 500, like most refusals, so only the reason tells them apart.
 bool is_unavailable(const HttpReply& reply) {
     // An agent's own 502, which is plain text, is about an identity provider.
     if (reply.status == 502 || reply.status == 504) {
         const auto type = reply.headers.find("content-type");
         return type == reply.headers.end() || type->second != "text/plain; charset=utf-8";
     }
-    constexpr std::string_view kTexts[] = {"No cluster leader", "the server is shutting down",
-                                           "no server reachable", "leader "};
-    return reply.status == 500 &&
-           std::ranges::any_of(kTexts, [&](std::string_view text) { return reply.body.starts_with(text); });
+    if (reply.status != 500) return false;
+    const auto reason = reply.reason();
+    return reason == ErrorReason::NoLeader || reason == ErrorReason::LeaderUnreachable ||
+           reason == ErrorReason::NoServerReachable || reason == ErrorReason::ShuttingDown;
 }
 
 int64_t ServerSelector::probe_timeout_ns() const {
@@ -40,7 +40,7 @@ int64_t ServerSelector::probe_timeout_ns() const {
 Result<ServerContact> ServerSelector::probe(const std::string& origin, Delivery delivery) const {
     delivery.body_deadline = delivery.deadline = std::min(delivery.deadline, mono_now() + probe_timeout_ns());
     DROVER_TRY(const auto reply, transport_.send(origin, {"GET", "/v1/status/servers", {}, ""}, delivery));
-    if (is_unavailable(reply)) return response_error(reply.status, reply.body);
+    if (is_unavailable(reply)) return response_error(reply);
     const auto list = try_parse_json(reply.status == 200 ? reply.body : "{}");
     const ServerContact contact{mono_now(), int_at(list, "Time")};
     pool_.record_response(origin, contact, strings_at(list, "Servers"));

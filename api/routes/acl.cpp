@@ -19,7 +19,7 @@ void bootstrap(const ExchangePtr& exchange) {
 constexpr RpcRoute kListPolicies = list_acl("Access.Policies").returns("policies");
 
 void own_policies(const ExchangePtr& exchange) {
-    if (token_of(exchange->request).empty()) return exchange->fail(403, "Permission denied");
+    if (token_of(exchange->request).empty()) return exchange->fail(permission_denied_error());
     kListPolicies.serve(exchange);
 }
 

@@ -12,11 +12,11 @@ inline void fail_acl(const ExchangePtr& exchange, const Error& error) {
     switch (error.code()) {
         case Code::InvalidArgument:
         case Code::FailedPrecondition:
-            return exchange->fail(400, error.message());
+            return exchange->fail(400, error);
         case Code::Unauthenticated:  // a login was rejected
-            return exchange->fail(401, error.message());
+            return exchange->fail(401, error);
         case Code::Aborted:  // the identity provider is unreachable
-            return exchange->fail(502, error.message());
+            return exchange->fail(502, error);
         default:
             exchange->fail(error);
     }

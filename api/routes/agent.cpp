@@ -116,14 +116,14 @@ void set_servers(const ExchangePtr& exchange) {
     exchange->run_blocking([exchange, &options, addresses] {
         const auto set = options.agent.set_servers(addresses);
         if (set) return exchange->reply_empty();
-        exchange->fail(400, set.error().message());
+        exchange->fail(400, set.error());
     });
 }
 
 void run_hook(const ExchangePtr& exchange, const std::function<Status()>& hook) {
     if (!hook) return exchange->fail(501, "this agent does not support the operation");
     exchange->run_blocking([exchange, &hook] {
-        if (auto status = hook(); !status) return exchange->fail(500, status.error().message());
+        if (auto status = hook(); !status) return exchange->fail(500, status.error());
         exchange->reply_empty();
     });
 }
@@ -183,7 +183,7 @@ void gossip_keys(const ExchangePtr& exchange) {
     }
     exchange->run_blocking([exchange, members, action, key] {
         const auto done = members->keyring(action, key);
-        if (!done) return exchange->fail(500, done.error().message());
+        if (!done) return exchange->fail(500, done.error());
         std::string json;
         for (const auto& [one, servers] : done->keys) {
             if (!json.empty()) json += ',';

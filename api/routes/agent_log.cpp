@@ -156,7 +156,7 @@ void export_journal(const ExchangePtr& exchange, const std::string& unit, int64_
     command.descriptors = {-1, writer.get(), writer.get()};
     command.death_signal = SIGKILL;
     const auto child = launch(command);
-    if (!child) return exchange->fail(500, child.error().message());
+    if (!child) return exchange->fail(500, child.error());
     writer = UniqueFd();
     const LogResponse response(exchange, plain);
     const bool copied = copy_log(exchange, reader.get(), SIZE_MAX, response);

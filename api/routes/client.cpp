@@ -32,7 +32,7 @@ void at_alloc(const ExchangePtr& exchange, Local local) {
 // A client RPC's refusals: what does not exist is 404, what was asked wrongly 400.
 void fail_client(const ExchangePtr& exchange, const Error& error) {
     if (error.code() == Code::InvalidArgument || error.code() == Code::OutOfRange)
-        return exchange->fail(400, error.message());
+        return exchange->fail(400, error);
     exchange->fail(error);
 }
 
@@ -247,13 +247,12 @@ void pause_state(const ExchangePtr& exchange) {
 // For the node of the allocation's successor, which shows a token that the servers gave it.
 void send_disk(const ExchangePtr& exchange) {
     auto* node = exchange->services.options.node;
-    if (!node) return exchange->fail(403, "Permission denied");
+    if (!node) return exchange->fail(permission_denied_error());
     exchange->run_blocking([exchange, node] {
         auto pieces =
             node->pack_disk(exchange->args[0], std::string(exchange->request.header(model::kDiskTokenHeader)),
                             exchange->request.param_or("hard_links", "") == "true");
-        if (!pieces && pieces.error().code() == Code::Unavailable)
-            return exchange->fail(409, pieces.error().message());
+        if (!pieces && pieces.error().code() == Code::Unavailable) return exchange->fail(409, pieces.error());
         if (!pieces) return fail_client(exchange, pieces.error());
         send_chunks(exchange, "application/x-tar", [next = std::move(*pieces)](const std::function<void()>&) {
             auto bytes = next();
@@ -276,7 +275,9 @@ void at_node(const ExchangePtr& exchange, Local local, const std::string& id_in_
     auto id = exchange->request.param_or("node_id", id_in_body);
     if (node && (id.empty() || id == node->node_id()))
         return exchange->run_blocking([exchange, node, local] { local(exchange, *node); });
-    if (id.empty()) return exchange->fail(400, "client is not enabled on this agent: specify a node_id");
+    if (id.empty())
+        return exchange->fail(400, "client is not enabled on this agent: specify a node_id",
+                              reason_headers(ErrorReason::NotAClient));
     forward_to_node(exchange, id);
 }
 
@@ -324,8 +325,8 @@ void apply_node_meta(const ExchangePtr& exchange) {
 
 void reply_to_repair(const ExchangePtr& on, const Status& status) {
     if (status) return on->reply_empty();
-    if (status.error().code() == Code::FailedPrecondition) return on->fail(400, status.error().message());
-    if (status.error().code() == Code::Aborted) return on->fail(409, status.error().message());
+    if (status.error().code() == Code::FailedPrecondition) return on->fail(400, status.error());
+    if (status.error().code() == Code::Aborted) return on->fail(409, status.error());
     fail_client(on, status.error());
 }
 
@@ -394,8 +395,7 @@ void reply_image_command(const ExchangePtr& exchange, ports::NodePort& node,
                          std::vector<std::string> command) {
     auto output = node.image_command(std::move(command));
     if (output) return output->empty() ? exchange->reply_empty() : exchange->reply_json(std::move(*output));
-    if (output.error().code() == Code::FailedPrecondition)
-        return exchange->fail(409, output.error().message());
+    if (output.error().code() == Code::FailedPrecondition) return exchange->fail(409, output.error());
     fail_client(exchange, output.error());
 }
 

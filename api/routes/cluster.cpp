@@ -77,7 +77,7 @@ void reconcile_summaries(const ExchangePtr& exchange) {
 
 // A request that does not suit the job is a bad request, which clients must not repeat.
 void fail_run_request(const ExchangePtr& exchange, const Error& error) {
-    error.code() == Code::InvalidArgument ? exchange->fail(400, error.message()) : exchange->fail(error);
+    error.code() == Code::InvalidArgument ? exchange->fail(400, error) : exchange->fail(error);
 }
 
 void batch_queue(const ExchangePtr& exchange) {

@@ -55,7 +55,7 @@ class EventSubscriber : public std::enable_shared_from_this<EventSubscriber> {
     // event.
     void end(const Error& error) {
         if (!body_)
-            return error.code() == Code::InvalidArgument ? exchange_->fail(400, error.message())
+            return error.code() == Code::InvalidArgument ? exchange_->fail(400, error)
                                                          : exchange_->fail(error);
         body_->write(error.message() + "\n", [self = shared_from_this()](bool taken) {
             if (taken) self->body_->finish();

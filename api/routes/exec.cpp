@@ -88,7 +88,7 @@ void run_command(const ExchangePtr& exchange) {
     request.alloc_id = exchange->args[0];
     if (!read_exec(exchange, request)) return;
     auto command = parse_command(exchange->request.param_or("command", "[]"));
-    if (!command) return exchange->fail(400, command.error().message());
+    if (!command) return exchange->fail(400, command.error());
     request.command = std::move(*command);
     auto* node = exchange->services.options.node;
     if (!node || !node->has_alloc(request.alloc_id)) return forward_to_alloc(exchange, request.alloc_id);

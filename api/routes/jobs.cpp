@@ -81,7 +81,7 @@ void versions(const ExchangePtr& exchange) {
         exchange->cluster(), "Job.Versions", std::move(request),
         [exchange](const Result<cluster::JobVersionsResponse>& response) {
             if (!response && response.error().code() == Code::OutOfRange)
-                return exchange->fail(400, response.error().message());
+                return exchange->fail(400, response.error());
             if (!response) return exchange->fail(response.error());
             if (response->versions().empty())
                 return exchange->fail(404, "job versions not found", meta_headers(response->meta()));
@@ -186,7 +186,7 @@ bool read_job(const ExchangePtr& exchange, Req& request) {
 
 // As in Nomad, an evaluation priority that is out of range is a bad request.
 void fail_job_write(const ExchangePtr& exchange, const Error& error) {
-    error.code() == Code::OutOfRange ? exchange->fail(400, error.message()) : exchange->fail(error);
+    error.code() == Code::OutOfRange ? exchange->fail(400, error) : exchange->fail(error);
 }
 
 void register_job(const ExchangePtr& exchange) {

@@ -97,7 +97,7 @@ void put_quota(const ExchangePtr& exchange) {
     if (!read_body(exchange, *request.mutable_quota())) return;
     if (!check_path_name(exchange, request.quota().name())) return;
     if (const auto known = check_quota_keys(exchange->request.body); !known)
-        return exchange->fail(400, known.error().message());
+        return exchange->fail(400, known.error());
     read_write(exchange, *request.mutable_write());
     ask<cluster::WriteMeta>(exchange, "Quotas.Put", std::move(request), answer_done);
 }
@@ -134,7 +134,7 @@ void get_usage_report(const ExchangePtr& exchange) {
     cluster::UsageReportRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
     if (const auto read = read_report_options(exchange, request); !read)
-        return exchange->fail(400, read.error().message());
+        return exchange->fail(400, read.error());
     ask<cluster::UsageReport>(exchange, "Accounting.Report", std::move(request),
                               answer_read<cluster::UsageReport>);
 }

@@ -56,7 +56,7 @@ void set_autopilot(const ExchangePtr& exchange) {
         [exchange](Result<cluster::SetAutopilotResponse> response) {
             if (response) return exchange->reply_json(response->updated() ? "true" : "false");
             if (response.error().code() == Code::InvalidArgument)
-                return exchange->fail(400, response.error().message());
+                return exchange->fail(400, response.error());
             exchange->fail(response.error());
         },
         exchange->cancel);
@@ -162,8 +162,7 @@ void submit_snapshot(const ExchangePtr& exchange, const char* method) {
             done = upload<Outcome>(*exchange, method, request);
             if (done || done.error().code() != Code::NotFound) break;
         }
-        if (!done && done.error().code() == Code::InvalidArgument)
-            return exchange->fail(400, done.error().message());
+        if (!done && done.error().code() == Code::InvalidArgument) return exchange->fail(400, done.error());
         if (!done) return exchange->fail(done.error());
         if (std::is_same_v<Outcome, cluster::WriteMeta>) return exchange->reply_empty();
         exchange->reply_json(model::json::encode(*done));

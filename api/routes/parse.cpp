@@ -20,7 +20,7 @@ void parse_on_worker(const ExchangePtr& exchange, const model::JobsParseRequest&
     auto diagnostics = jobspec::parse_job(source, job);
     // Clients know by these words whose fault it was.
     if (diagnostics.has_errors()) return exchange->fail(400, "Failed to parse job: " + diagnostics.text());
-    if (auto status = model::check_size(job); !status) return exchange->fail(400, status.error().message());
+    if (auto status = model::check_size(job); !status) return exchange->fail(400, status.error());
     if (body.canonicalize()) model::canonicalize_api(job);
     exchange->reply_json(model::json::encode(job, {.view = model::json::View::Api}));
 }

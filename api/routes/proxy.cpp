@@ -61,7 +61,7 @@ void send_on(const ExchangePtr& exchange, const std::string& address, bool tls, 
     options.connect_timeout_ms = tls ? 5'000 : 3'000;  // a handshake goes to and fro more often
     options.read_timeout_ms = 90'000;  // the restart of a plugin may take 75 s
     auto client = Client::create(std::move(options));
-    if (!client) return exchange->fail(500, client.error().message());
+    if (!client) return exchange->fail(500, client.error());
     if (exchange->request.method == "GET") return tunnel_on(exchange, *client, address, owner);
     Client::RawRequest request{
         exchange->request.method, exchange->request.target, {}, exchange->request.body};
@@ -71,7 +71,8 @@ void send_on(const ExchangePtr& exchange, const std::string& address, bool tls, 
             request.headers[std::string(name)] = value;
     auto reply = client->raw(request);
     if (!reply) return fail_unreachable(*exchange, owner, reply.error());
-    if (reply->status != 200) return exchange->fail(reply->status, reply->body);
+    if (reply->status != 200)
+        return exchange->fail(reply->status, reply->body, reason_headers(reply->reason()));
     if (reply->body.empty()) return exchange->reply_empty();
     Response response;
     response.content_type = reply->headers["content-type"];

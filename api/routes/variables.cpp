@@ -38,7 +38,7 @@ void write(const ExchangePtr& exchange, VariableWriteRequest request) {
         exchange->cluster(), "Variable.Write", std::move(request),
         [exchange, action](Result<cluster::VariableWriteResponse> result) {
             if (!result && result.error().code() == Code::InvalidArgument)
-                return exchange->fail(400, result.error().message());
+                return exchange->fail(400, result.error());
             if (!result) return exchange->fail(result.error());
             Response response;
             if (result->conflict()) response.status = 409;

@@ -6,6 +6,7 @@
 #include "api/server/failures.h"
 #include "api/server/services.h"
 #include "base/strings.h"
+#include "ports/reason_codec.h"
 
 namespace drover::api {
 namespace {
@@ -147,6 +148,10 @@ void Exchange::fail(int status, std::string_view text,
     reply(std::move(response));
 }
 
+void Exchange::fail(int status, const Error& error) {
+    fail(status, error.message(), reason_headers(reason_of(error)));
+}
+
 void Exchange::fail(const Error& error) {
     // Servers refuse jobs with this code too, and that is a 500; with one of these in the query, it is what
     // they refuse.
@@ -154,7 +159,7 @@ void Exchange::fail(const Error& error) {
                            !(request.param_or("filter", "") + request.param_or("choose", "") +
                              request.param_or("next_token", ""))
                                 .empty();
-    fail(bad_query ? 400 : status_of(error), error.message());
+    fail(bad_query ? 400 : status_of(error), error);
 }
 
 std::shared_ptr<BodyStream> Exchange::stream(std::string content_type,
@@ -193,6 +198,11 @@ void Exchange::run_blocking(std::function<void()> job) {
 void Exchange::run_stream(std::function<void()> job) {
     if (!services.streams.post(contained(shared_from_this(), std::move(job))))
         fail(503, "too many streams are open on this agent");
+}
+
+std::vector<std::pair<std::string, std::string>> reason_headers(ErrorReason reason) {
+    if (reason == ErrorReason::None) return {};
+    return {{std::string(ports::kReasonHeader), std::string(ports::reason_name(reason))}};
 }
 
 // Nomad's servers answer 500 to most refusals; clients tell the others apart by status.

@@ -12,7 +12,7 @@
 
 #include "api/audit/trail.h"
 #include "api/server/request.h"
-#include "base/result.h"
+#include "base/error_reason.h"
 #include "http/stream.h"
 #include "ports/cluster_port.h"
 
@@ -84,6 +84,8 @@ class Exchange : public std::enable_shared_from_this<Exchange>, private ports::C
     void reply_empty();  // 200, no body, no content type
     // Plain text. A 404 of what a client may wait for has the headers of the answer: their index is where to wait.
     void fail(int status, std::string_view text, std::vector<std::pair<std::string, std::string>> headers = {});
+    // These two send the error's message, and its reason in a header.
+    void fail(int status, const Error& error);
     void fail(const Error& error);  // status_of(error)
     std::shared_ptr<BodyStream> stream(std::string content_type,
                                        std::vector<std::pair<std::string, std::string>> headers = {});
@@ -121,5 +123,7 @@ using ErrorHandler = void (*)(const ExchangePtr&, const Error&);
 
 // The HTTP status of an Error that came from the cluster or the node.
 int status_of(const Error& error);
+// Returns the response header that names the reason, if there is one.
+std::vector<std::pair<std::string, std::string>> reason_headers(ErrorReason reason);
 
 }  // namespace drover::api

@@ -19,7 +19,7 @@ void abort_request(Exchange& exchange, const Error& error) {
     const std::string& target = exchange.request.target;
     log::error("http", "request failed",
                {{"path", target.substr(0, target.find('?'))}, {"from", exchange.request.remote}});
-    exchange.answered() ? exchange.sink().abort() : exchange.fail(500, error.message());
+    exchange.answered() ? exchange.sink().abort() : exchange.fail(500, error);
 }
 
 }  // namespace drover::api

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/server/failures.h"
 
+#include "api/client/client.h"
+#include "api/client/request_failure.h"
 #include "api/server/body_pump.h"
 #include "api/server/context.h"
 #include "api/testing/http_fixture.h"
@@ -40,6 +42,25 @@ TEST_F(HttpServerTest, AnExceptionInAnyStepFailsOnlyItsRequest) {
     for (const char* path : {"/stream", "/chunks"})
         EXPECT_FALSE(get(path).ends_with("0\r\n\r\n")) << path << " looks complete";
     for (int loop = 0; loop < kIoThreads; ++loop) EXPECT_TRUE(get("/ok").starts_with("HTTP/1.1 200"));
+}
+
+TEST_F(HttpServerTest, AnErrorsReasonReachesTheClient) {
+    options_.handler = [](const ExchangePtr& on) {
+        if (on->request.target == "/new")
+            return on->fail(make_error(Code::Unavailable, ErrorReason::NoLeader, "reworded"));
+        on->fail(500, on->request.target == "/old" ? "No cluster leader" : "something else");
+    };
+    start();
+    EXPECT_NE(get("/new").find("\r\nX-Drover-Error-Reason: no-leader\r\n"), std::string::npos);
+    EXPECT_EQ(get("/old").find("X-Drover-Error-Reason"), std::string::npos);
+
+    auto client = Client::create({.address = "http://" + server_->addresses()[0]});
+    ASSERT_TRUE(client);
+    const auto error = client->get("/new").error();
+    EXPECT_EQ(error.message(), "Unexpected response code: 500 (reworded)");
+    EXPECT_EQ(request_reason(error), ErrorReason::NoLeader);
+    EXPECT_EQ(request_reason(client->get("/old").error()), ErrorReason::NoLeader);
+    EXPECT_EQ(request_reason(client->get("/other").error()), ErrorReason::None);
 }
 
 }  // namespace

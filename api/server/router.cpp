@@ -195,7 +195,7 @@ void judge(const ExchangePtr& exchange, const Route& route) {
     ask_about(exchange, region, request,
               [exchange, &route, of_alloc, region, request](const cluster::JudgeResponse* judged) {
                   if (!judged) return perform(exchange, route);
-                  if (!judged->allowed()) return exchange->fail(403, "Permission denied");
+                  if (!judged->allowed()) return exchange->fail(permission_denied_error());
                   if (of_alloc && judged->node_id().empty()) return exchange->fail(404, "alloc not found");
                   auto repeated = request;
                   set_caller(*exchange, region, repeated);
@@ -233,8 +233,7 @@ void answer(const ExchangePtr& exchange) {
     const bool reads = is_read(request, match);
     if (!reads && !request.same_origin())
         return exchange->fail(403, "request origin not allowed by this server");
-    if (const auto valid = check_request_id(request); !valid)
-        return exchange->fail(400, valid.error().message());
+    if (const auto valid = check_request_id(request); !valid) return exchange->fail(400, valid.error());
     exchange->args = std::move(match.args);
     exchange->any_origin = starts_with(match.route->pattern, "/v1/client/");
     exchange->right = match.route->right;
@@ -250,7 +249,7 @@ void answer(const ExchangePtr& exchange) {
 void dispatch(const ExchangePtr& exchange) {
     if (const auto& hosts = exchange->services.options.allowed_hosts; !hosts.empty())
         if (const auto status = check_browser_host(exchange->request, hosts); !status)
-            return exchange->fail(403, status.error().message());
+            return exchange->fail(403, status.error());
     if (!exchange->request.of_task) {
         if (!has_deferred_token(exchange->request)) return answer(exchange);
         const auto* route = find_route(exchange->request.method, exchange->request.segments).route;

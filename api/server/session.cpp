@@ -79,7 +79,7 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
     void rest();       // nothing is being written
     void shut_down();  // the agent stops
     void begin_tls();
-    void begin() { refusal_.empty() ? read_request() : refuse(429, refusal_); }
+    void begin() { refusal_.empty() ? read_request() : refuse(429, refusal_, ErrorReason::AgentLimit); }
     void linger();
     void read_request();
     void wait_for_input();
@@ -87,7 +87,7 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
     void head_failed(error_code error);
     void read_body();
     void on_request();
-    void refuse(int status, std::string_view text);
+    void refuse(int status, std::string_view text, ErrorReason reason = ErrorReason::None);
     void look_for_end();
     std::string head(const Response& response, Body body) const {
         return head_of(response, {body, http10_, keep_alive_, head_only_});
@@ -321,23 +321,29 @@ void Session::on_request() {
         std::make_shared<Exchange>(std::move(request), services_, std::make_shared<Sink>(shared_from_this()));
     cancel_ = exchange->cancel;
     if (!target) log_refusal(remote_, target.error().message());
-    if (!target) return exchange->fail(400, target.error().message());
-    if (auto why = check_rate_limit(exchange->request, services_.rate_limiter, started_ns_); !why.empty())
-        return exchange->fail(429, why, {{"Retry-After", "1"}});
+    if (!target) return exchange->fail(400, target.error());
+    if (auto why = check_rate_limit(exchange->request, services_.rate_limiter, started_ns_); !why.empty()) {
+        auto headers = reason_headers(ErrorReason::AgentLimit);
+        headers.emplace_back("Retry-After", "1");
+        return exchange->fail(429, why, std::move(headers));
+    }
     const auto& other = services_.options.handler;
     contain_request(*exchange, [&] { other ? other(exchange) : dispatch(exchange); });
     if (cancel_ == exchange->cancel) wait_for_input();  // not answered yet
 }
 
 // An answer to something that never became a request; the connection cannot go on.
-void Session::refuse(int status, std::string_view text) {
+void Session::refuse(int status, std::string_view text, ErrorReason reason) {
     if (closed_) return;
     keep_alive_ = false;
     http10_ = true;
     log_path_.clear();
     log_refusal(remote_, text);
     ++services_.errors;
-    send({.status = status, .content_type = "text/plain; charset=utf-8", .body = std::string(text)});
+    Response response{
+        .status = status, .content_type = "text/plain; charset=utf-8", .body = std::string(text)};
+    response.headers = reason_headers(reason);
+    send(std::move(response));
 }
 
 void Session::look_for_end() {

@@ -7,6 +7,7 @@
 #include <csignal>
 
 #include "agent/common/failpoint.h"
+#include "api/client/request_failure.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/uuid.h"
@@ -144,7 +145,7 @@ Status create_cluster(MachineSetup& machine, const NewCluster& settings) {
     stop_temporary_agent(process);
     DROVER_CHECK(data.remove_all(kTemporaryConfigDir));
     if (!issued && machine.config().server().log().engine() == "etcd" &&
-        issued.error().message().find("ACL bootstrap already done") != std::string::npos)
+        api::request_reason(issued.error()) == ErrorReason::AclBootstrapDone)
         return refuse_occupied_etcd(machine);
     if (!issued) return issued.error();
     issued->response.clear_servers();  // there is no other server to join

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "agent/link/remote_cluster.h"
+#include "base/error_reason.h"
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/host_port.h"
@@ -88,14 +89,13 @@ Result<Response> ask_servers(const std::vector<std::string>& addresses, std::str
     return future.get();
 }
 
-// A server's reason for a refusal arrives only as text.
 bool says_removed(const Error& error) {
-    return error.message().find("was removed from the cluster") != std::string::npos;
+    return is_caused_by(error, ErrorReason::MachineRemoved);
 }
 
 bool says_peer_expired(const Error& error) {
-    return error.message().find("expired on") != std::string::npos &&
-           error.message().find("it refuses this agent") == std::string::npos;
+    const bool refused = says_removed(error) || is_caused_by(error, ErrorReason::PeerRefused);
+    return !refused && is_caused_by(error, ErrorReason::CertificateExpired);
 }
 
 // Returns how far this host's clock is at least ahead of a server's.

@@ -21,7 +21,7 @@ struct NextStep {
     const char* advice;
 };
 
-// The first match applies.
+// Advice for messages that have no reason, or that quote another error. The first match applies.
 constexpr NextStep kNextSteps[] = {
     // Every valid token may read itself.
     {ErrorOrigin::Agent, "self token: Permission denied$",
@@ -37,8 +37,6 @@ constexpr NextStep kNextSteps[] = {
     {ErrorOrigin::Local, "^Failed to parse answer: EOF$", "To confirm without a prompt, add -yes."},
     {ErrorOrigin::Agent, "ACL token (not found|expired)$",
      "Check that the token is correct and has not expired or been deleted."},
-    {ErrorOrigin::Agent, "ACL support disabled$",
-     "To use ACLs, set `enabled = true` in the acl block of every agent."},
     {ErrorOrigin::Any, "(?m)No cluster leader$",
      "Try again in a few seconds. If this persists, check with `drover server members` that a majority of "
      "the servers is alive."},
@@ -46,10 +44,6 @@ constexpr NextStep kNextSteps[] = {
      "To see whether the node is down, run `drover health`."},
     {ErrorOrigin::Agent, "no server reachable \\(",
      "To check this machine's connection to the servers, run `drover doctor`."},
-    {ErrorOrigin::Agent, "has \\d+/\\d+ healthy allocations",
-     "Wait until `drover job status JOB` shows the canaries as healthy, and promote them then."},
-    {ErrorOrigin::Agent, "cannot find policy ", "To list the policies, run `drover acl policy list`."},
-    {ErrorOrigin::Agent, "cannot find role ", "To list the roles, run `drover acl role list`."},
     {ErrorOrigin::Agent, "HTTP request to an HTTPS server",
      "Use an https:// address in DROVER_ADDR or -address."},
     {ErrorOrigin::Local, "^No node\\(s\\) with prefix",
@@ -93,12 +87,28 @@ std::string_view connection_advice(const api::NoResponse& request, std::string_v
     }
 }
 
-std::string_view next_step(const std::string& text, ErrorOrigin origin) {
+std::string_view reason_advice(ErrorReason reason) {
+    switch (reason) {
+        case ErrorReason::AclDisabled:
+            return "To use ACLs, set `enabled = true` in the acl block of every agent.";
+        case ErrorReason::CanariesUnhealthy:
+            return "Wait until `drover job status JOB` shows the canaries as healthy, and promote them then.";
+        case ErrorReason::PolicyNotFound:
+            return "To list the policies, run `drover acl policy list`.";
+        case ErrorReason::RoleNotFound:
+            return "To list the roles, run `drover acl role list`.";
+        default:
+            return "";
+    }
+}
+
+std::string_view next_step(const std::string& text, const api::ErrorResponse* response) {
+    const auto origin = response ? ErrorOrigin::Agent : ErrorOrigin::Local;
     for (const auto& step : kNextSteps)
         if ((step.origin == origin || step.origin == ErrorOrigin::Any) &&
             RE2::PartialMatch(text, step.pattern))
             return step.advice;
-    return "";
+    return response ? reason_advice(response->reason) : "";
 }
 
 std::string describe_response(const api::ErrorResponse& response) {
@@ -180,10 +190,9 @@ std::string error_for_terminal(std::string_view text, const Error* cause, std::s
     out = without_error_counts(std::move(out));
 
     const auto* request = cause ? cause->detail<api::NoResponse>() : nullptr;
-    const bool responded = cause && cause->detail<api::ErrorResponse>();
+    const auto* response = cause ? cause->detail<api::ErrorResponse>() : nullptr;
     const std::string_view advice =
-        request ? connection_advice(*request, profile_address)
-                : next_step(std::string(trim(out)), responded ? ErrorOrigin::Agent : ErrorOrigin::Local);
+        request ? connection_advice(*request, profile_address) : next_step(std::string(trim(out)), response);
     if (advice.empty()) return out;
     return fmt::format("{}\n{}", out.substr(0, out.find_last_not_of('\n') + 1), advice);
 }

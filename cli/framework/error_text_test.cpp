@@ -14,7 +14,9 @@ namespace {
 
 using ErrorTextTest = testing::FakeAgent;
 
-using api::response_error;
+Error response_error(int status, const std::string& body) {
+    return api::response_error({status, {}, body});
+}
 using http::Cause;
 
 Error local_error(const char* text) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // job run, job validate, job plan: what takes a job file.
+#include "api/client/request_failure.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
@@ -36,7 +37,7 @@ int print_job_json(Invocation& in, const model::Job& job) {
 // "Enforcing job modify index 3: job exists with conflicting job modify index: 11", out of the answer's text.
 std::string conflict_of(std::string_view text) {
     auto start = text.find("Enforcing job modify index");
-    if (start == std::string_view::npos) return "";
+    if (start == std::string_view::npos) return std::string(text);
     auto found = text.substr(start);
     auto end = found.find(')');
     return std::string(end == std::string_view::npos ? found : found.substr(0, end));
@@ -76,9 +77,9 @@ int job_run(Invocation& in) {
 
     cluster::JobRegisterResponse response;
     if (auto sent = client->put_message("/v1/jobs", request, response); !sent) {
-        auto conflict = conflict_of(sent.error().message());
-        if (conflict.empty()) return fail(in, "Error submitting job: {}", sent.error());
-        in.io.error_line(conflict);
+        if (api::request_reason(sent.error()) != ErrorReason::JobIndexConflict)
+            return fail(in, "Error submitting job: {}", sent.error());
+        in.io.error_line(conflict_of(sent.error().message()));
         return fail(in, "Job not updated");
     }
     print_warnings(in, response.warnings());

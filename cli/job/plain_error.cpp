@@ -8,8 +8,7 @@
 namespace drover::cli {
 
 bool is_plain_denial(const Error& error) {
-    const auto* response = error.detail<api::ErrorResponse>();
-    return response && response->body == "Permission denied";
+    return api::request_reason(error) == ErrorReason::PermissionDenied;
 }
 
 Error plain_error(Error error, std::string_view capability) {

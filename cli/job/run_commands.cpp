@@ -5,6 +5,7 @@
 #include <set>
 #include <thread>
 
+#include "api/client/request_failure.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/namespace_hint.h"
 #include "cli/framework/own_task.h"
@@ -179,8 +180,7 @@ int job_wait(Invocation& in) {
 // Returns true if the servers refused only because the run is someone else's, in a namespace whose members
 // have no Unix users of their own. Those share their runs: `job stop` accepts the same prefix.
 bool is_teammates_run(api::Client& client, const model::Run& run, const Error& error) {
-    if (error.code() != Code::PermissionDenied || error.message().find(" belongs to ") == std::string::npos)
-        return false;
+    if (api::request_reason(error) != ErrorReason::NotRunOwner) return false;
     model::Namespace ns;
     return client.get_message("/v1/namespace/" + api::escape_segment(run.namespace_()), ns) &&
            ns.runs().users().empty();

@@ -88,7 +88,7 @@ class ImageNodes {
             for (size_t end = 0; (end = pending.find('\n')) != std::string::npos; pending.erase(0, end + 1))
                 print(node, pending.substr(0, end));
         });
-        if (!done && done.error().message().find("plugin was lost") != std::string::npos)
+        if (!done && api::request_reason(done.error()) == ErrorReason::PluginLost)
             return Error(Code::Unavailable, "the node's oci plugin was restarted; run the command again");
         if (done || done.error().code() != Code::Unavailable) return done;
         return Error(Code::Unavailable, "the connection to the node was lost; run the command again");
@@ -131,7 +131,7 @@ class ImageNodes {
             return {
                 error.code(),
                 "the node or the addressed agent has no image commands; upgrade it to drover 0.3.0 or later"};
-        if (error.message().find("client is not enabled on this agent") != std::string::npos)
+        if (api::request_reason(error) == ErrorReason::NotAClient)
             return {error.code(),
                     "the addressed agent is not a client; select nodes with -node or -node-pool"};
         return error;
@@ -202,7 +202,7 @@ int image_remove(Invocation& in) {
         if (!reply) {
             const api::ErrorResponse* response = reply.error().template detail<api::ErrorResponse>();
             const bool absent =
-                response && response->status == 404 && response->body.starts_with("no image has");
+                response && response->status == 404 && response->reason == ErrorReason::ImageNotFound;
             return absent && !pool.empty() ? Status() : Status(reply.error());
         }
         removed = true;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The commands that return a node's devices and volumes to service.
 #include <thread>
+#include "api/client/request_failure.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -12,7 +13,6 @@ namespace {
 // Returns the response's body, or prints the error. While the node is not ready, prints why and asks again.
 std::optional<std::string> send_repair(Invocation& in, const std::string& route, const std::string& body,
                                        std::string_view action) {
-    constexpr std::string_view kNotReady = "Unexpected response code: 409 (";
     auto client = make_client(in);
     if (!client) return {};
     api::QueryParams query;
@@ -25,14 +25,14 @@ std::optional<std::string> send_repair(Invocation& in, const std::string& route,
         const auto ask = [&] { return client->put(route, body, query); };
         const auto reply = shown.empty() ? ask() : retry_while_unavailable(ask);
         if (reply) return reply->body;
-        const auto& text = reply.error().message();
-        if (!text.starts_with(kNotReady) || !body.empty()) {
+        const auto* response = reply.error().detail<api::ErrorResponse>();
+        const bool not_ready = response && response->status == 409;
+        if (!not_ready || !body.empty()) {
             fail(in, "Error {}: {}", action, reply.error());
             return {};
         }
         if (shown.empty()) query.emplace_back("resume", "true");
-        if (std::exchange(shown, text) != text)
-            in.io.line(text.substr(kNotReady.size(), text.size() - kNotReady.size() - 1));
+        if (std::exchange(shown, response->message()) != response->message()) in.io.line(response->body);
     }
 }
 

@@ -73,8 +73,7 @@ int autopilot_health(Invocation& in) {
     // An unhealthy cluster responds with status 429 and a normal body.
     auto reply = client->raw({"GET", client->target("/v1/operator/autopilot/health", {}), {}, ""});
     if (reply && reply->status != 200 && reply->status != 429)
-        return fail(in, "Error querying Autopilot health: {}",
-                    api::response_error(reply->status, reply->body));
+        return fail(in, "Error querying Autopilot health: {}", api::response_error(*reply));
     cluster::OperatorHealth health;
     auto read = reply ? model::json::decode(reply->body, health) : Status(reply.error());
     if (!read) return fail(in, "Error querying Autopilot health: {}", read.error());

@@ -27,8 +27,7 @@ constexpr int kRegisterRefusalsMax = 3;
 bool may_be_refusal(const Error& error) {
     const auto* response = error.detail<api::ErrorResponse>();
     if (!response || response->status != 429) return error.code() == Code::Internal;
-    return response->body.find("limits.http_") == std::string::npos &&
-           response->body.find("its connection limit") == std::string::npos;
+    return response->reason != ErrorReason::AgentLimit;
 }
 
 // Registers a new job exactly once, and returns the server's warnings. A request that fails may still have
@@ -117,7 +116,7 @@ Status register_run(const Streams& io, api::Client& client, RunSpec spec, const 
     auto warnings = register_once(client, spec, ns);
     // The API has no other way to learn the feature level. Older servers would drop a private environment.
     if (!warnings && spec.private_env.empty() &&
-        warnings.error().message().find("needs feature level 4") != std::string::npos) {
+        api::request_reason(warnings.error()) == ErrorReason::NeedsFeatureLevel) {
         spec.for_older_servers = true;
         warnings = register_once(client, spec, ns);
     }

@@ -81,8 +81,7 @@ Result<WriteOutcome> try_write_variable(api::Client& client, std::string_view me
         variable.Clear(), status = model::json::decode(reply->body, variable);
     else if (reply->status != 204)
         status = api::response_error(
-            reply->status >= 500 || reply->status == 429 ? Code::Unavailable : Code::InvalidArgument,
-            reply->status, reply->body);
+            reply->status >= 500 || reply->status == 429 ? Code::Unavailable : Code::InvalidArgument, *reply);
     if (reply && reply->outcome_unknown) return api::with_unknown_outcome(std::move(status).error());
     if (status) return conflict ? WriteOutcome::Conflict : WriteOutcome::Written;
     return std::move(status).error();

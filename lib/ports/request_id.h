@@ -15,7 +15,5 @@ inline constexpr std::string_view kRequestTimeHeader = "x-drover-request-time";
 
 // The leader refuses older requests. It stores IDs for a minute; the rest is for the write to be committed.
 inline constexpr int64_t kRequestAgeMaxNs = 45 * kSecond;
-// Begins the message of that refusal. The refused attempt has had no effect.
-inline constexpr std::string_view kRequestExpired = "the request ID has expired";
 
 }  // namespace drover::ports

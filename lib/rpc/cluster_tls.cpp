@@ -13,9 +13,11 @@
 #include <cstdlib>
 
 #include "base/clock.h"
+#include "base/error_reason.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
+#include "rpc/grpc_channel.h"
 #include "tls/cluster_issuer.h"
 #include "tls/identity.h"
 #include "tls/machine_name.h"
@@ -309,7 +311,8 @@ grpc::Status ClusterTls::admit(const grpc::ServerContextBase& call, AllowedPeers
     const auto authenticated = authenticate(call, allowed);
     if (authenticated) return grpc::Status::OK;
     warn("server.rpc", "rejected an RPC peer", host_of(call.peer()), authenticated.error().message());
-    return {grpc::StatusCode::UNAUTHENTICATED, authenticated.error().message()};
+    return wire_status(with_reason(Error(Code::Unauthenticated, authenticated.error().message()),
+                                   reason_of(authenticated.error())));
 }
 
 PeerCertificate ClusterTls::certificate_of(const grpc::ServerContextBase& call) const {

@@ -11,6 +11,7 @@
 #include <grpcpp/support/byte_buffer.h>
 
 #include "base/log.h"
+#include "ports/reason_codec.h"
 
 namespace drover::ports {
 namespace {
@@ -46,6 +47,11 @@ void configure_grpc() {
     gpr_set_log_function([](gpr_log_func_args* args) {
         log::debug("grpc", args->message, {{"file", args->file}, {"line", args->line}});
     });
+}
+
+grpc::Status wire_status(const Error& error) {
+    return {static_cast<grpc::StatusCode>(error.code()), error.message(),
+            std::string(reason_name(reason_of(error)))};
 }
 
 }  // namespace drover::ports

@@ -10,6 +10,7 @@
 #include "base/strings.h"
 #include "model/heartbeat_timing.h"
 #include "model/readable.h"
+#include "ports/reason_codec.h"
 #include "rpc/cluster_tls.h"
 #include "rpc/grpc_channel.h"
 
@@ -63,6 +64,16 @@ std::string plain_message(const grpc::Status& status) {
     if (after_address == std::string::npos) return text;
     const auto cause = replace_all(text.substr(after_address + 2), "Failed to connect to remote host: ", "");
     return "cannot connect: " + replace_all(cause, "tcp handshaker shutdown", "timed out");
+}
+
+Error call_error(const grpc::Status& status) {
+    auto reason = decode_reason(status.error_details(), status.error_message());
+    // A server may reject this agent's expired certificate, which must not pass for an expired server.
+    if (status.error_code() == grpc::StatusCode::UNAUTHENTICATED && reason != ErrorReason::MachineRemoved)
+        reason = ErrorReason::PeerRefused;
+    // Report Unavailable, so that the caller tries another server.
+    if (auto why = ClusterTls::refusal(status)) return with_reason(Error(Code::Unavailable, *why), reason);
+    return with_reason(Error(static_cast<Code>(status.error_code()), plain_message(status)), reason);
 }
 
 // State of one RPC, kept alive until its callback has run.
@@ -129,9 +140,7 @@ void ServerChannel::call(const google::protobuf::MethodDescriptor& method,
         grpc::StubOptions(), &call->request, &call->response,
         [call, stub, &method](const grpc::Status& status) {
             if (status.ok()) return call->done(from_buffer(call->response, *method.output_type()));
-            // Report Unavailable, so that the caller tries another server.
-            if (auto why = ClusterTls::refusal(status)) return call->done(Error(Code::Unavailable, *why));
-            call->done(Error(static_cast<Code>(status.error_code()), plain_message(status)));
+            call->done(call_error(status));
         });
 }
 

@@ -12,10 +12,6 @@ namespace drover::ports {
 
 class ClusterTls;
 
-// The error message of a server that knows no leader. Clients compare errors with this text to decide whether
-// to try another server.
-inline constexpr std::string_view kNoLeader = "No cluster leader";
-
 // gRPC metadata key: how many servers have forwarded the call.
 inline constexpr const char* kHopsKey = "drover-hops";
 // gRPC metadata key: the `log_lineage` of the last heartbeat response that the client received.

@@ -10,6 +10,7 @@
 #include <unordered_map>
 
 #include "acl/permissions.h"
+#include "base/error_reason.h"
 #include "base/result.h"
 #include "proto/model/access.pb.h"
 #include "server-lite/runtime/runtime.h"
@@ -19,7 +20,7 @@ namespace drover::server {
 
 // Do not change this error message: API clients compare against its exact text.
 inline Error permission_denied() {
-    return Error(Code::PermissionDenied, "Permission denied");
+    return permission_denied_error();
 }
 
 // A task or service that authenticated with a workload identity.

@@ -2,6 +2,7 @@
 #include "server-lite/fsm/apply.h"
 
 #include "base/clock.h"
+#include "base/error_reason.h"
 #include "model/dependencies.h"
 #include "model/job_compare.h"
 #include "model/status.h"
@@ -23,13 +24,14 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry) {
     if (command.enforce_index()) {
         const uint64_t wanted = command.job_modify_index();
         if (wanted == 0 && existing)
-            return make_error(Code::FailedPrecondition, "Enforcing job modify index 0: job already exists");
+            return make_error(Code::FailedPrecondition, ErrorReason::JobIndexConflict,
+                              "Enforcing job modify index 0: job already exists");
         if (wanted != 0 && !existing)
-            return make_error(Code::FailedPrecondition, "Enforcing job modify index {}: job does not exist",
-                              wanted);
+            return make_error(Code::FailedPrecondition, ErrorReason::JobIndexConflict,
+                              "Enforcing job modify index {}: job does not exist", wanted);
         if (wanted != 0 && existing->job_modify_index() != wanted)
             return make_error(
-                Code::FailedPrecondition,
+                Code::FailedPrecondition, ErrorReason::JobIndexConflict,
                 "Enforcing job modify index {}: job exists with conflicting job modify index: {}", wanted,
                 existing->job_modify_index());
     }

@@ -2,6 +2,7 @@
 // Applies changes to ACL policies, tokens and roles.
 #include "server-lite/fsm/apply_access.h"
 
+#include "base/error_reason.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/state/feature_level.h"
 
@@ -13,8 +14,8 @@ constexpr uint32_t kUniqueSecretsLevel = 2;
 Status check_bootstrap(const State& state, uint64_t reset_index) {
     const auto before = state.access_bootstrap.get("");
     if (before && before->index() != reset_index)
-        return make_error(Code::FailedPrecondition, "ACL bootstrap already done (reset index: {})",
-                          before->index());
+        return make_error(Code::FailedPrecondition, ErrorReason::AclBootstrapDone,
+                          "ACL bootstrap already done (reset index: {})", before->index());
     return {};
 }
 

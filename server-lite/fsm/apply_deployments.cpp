@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies deployment status changes and promotions. StateWriter maintains their allocation counts.
+#include "base/error_reason.h"
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
@@ -79,7 +80,9 @@ Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& comm
                 fmt::format("Task group {:?} has {}/{} healthy allocations", name, healthy, wanted));
     }
     std::sort(lacking.begin(), lacking.end());
-    if (!lacking.empty()) return make_error(Code::FailedPrecondition, "{}", join(lacking, "; "));
+    if (!lacking.empty())
+        return make_error(Code::FailedPrecondition, ErrorReason::CanariesUnhealthy, "{}",
+                          join(lacking, "; "));
 
     auto deployment = *found;
     for (const auto& name : promoted) {

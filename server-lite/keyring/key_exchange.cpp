@@ -8,6 +8,7 @@
 #include "rpc/server_channel.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/replica/replica.h"
+#include "server-lite/runtime/shutdown_error.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/removals.h"
 
@@ -218,7 +219,7 @@ void KeyExchange::call_peer(const std::string& address, std::string_view method,
         stopped = stopped_;
         if (!stopped) in_flight_.insert(cancel);
     }
-    if (stopped) return done(Error(Code::Cancelled, "the server is shutting down"));
+    if (stopped) return done(shutdown_error());
     const auto timer = replica_.timers.schedule(replica_.runtime.mono_now() + kKeyRpcTimeoutNs,
                                                 [cancel] { cancel->cancel(); });
     ports::ServerChannel(address, replica_.options.tls, replica_.region)

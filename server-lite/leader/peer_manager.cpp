@@ -12,6 +12,7 @@
 #include "rpc/server_channel.h"
 #include "server-lite/membership/autopilot.h"
 #include "server-lite/membership/known_servers.h"
+#include "server-lite/runtime/shutdown_error.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/log_identity.h"
 #include "server-lite/state/removals.h"
@@ -253,7 +254,7 @@ Result<Response> PeerManager::call_peer(const Server& server, std::string_view m
     auto cancel = std::make_shared<ports::CancelToken>();
     {
         const std::lock_guard lock(mutex_);
-        if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
+        if (stopped_) return shutdown_error();
         in_flight_ = cancel;
     }
     const auto timer = replica_.timers.schedule(replica_.runtime.mono_now() + kPeerRpcTimeoutNs,

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/clock.h"
+#include "base/error_reason.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
@@ -117,13 +118,13 @@ Error UpgradeWatcher::refusal(uint32_t level, const std::string& feature) const 
     const auto blockers = servers_below(level, servers(*replica_.store.snapshot()));
     if (const auto holders = holders_below(level, membership_); !holders.empty() && blockers.empty())
         return make_error(
-            Code::FailedPrecondition,
+            Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
             "{} needs feature level {}: remove hold_feature_level from these servers, and restart them: {}",
             feature, level, holders);
     if (blockers.empty())
-        return make_error(Code::Unavailable, "{} needs feature level {}, which is being enabled: try again",
-                          feature, level);
-    return make_error(Code::FailedPrecondition,
+        return make_error(Code::Unavailable, ErrorReason::NeedsFeatureLevel,
+                          "{} needs feature level {}, which is being enabled: try again", feature, level);
+    return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
                       "{} needs feature level {}: upgrade or remove these servers: {}", feature, level,
                       blockers);
 }

@@ -4,15 +4,12 @@
 #include <utility>
 
 #include "base/clock.h"
+#include "server-lite/runtime/shutdown_error.h"
 
 namespace drover::server {
 namespace {
 
 constexpr int64_t kLogStallNs = 10 * kSecond;
-
-Error shutdown_error() {
-    return {Code::Cancelled, "the server is shutting down"};
-}
 
 }  // namespace
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/replica/replica.h"
 
+#include "base/error_reason.h"
 #include "model/readable.h"
 #include "proto/agent/config.pb.h"
 #include "rpc/server_channel.h"
@@ -45,7 +46,7 @@ Replica::Replica(const ServerOptions& options, StateStore& store, ProposalCache&
       check_(std::move(check)) {}
 
 Error no_leader_error() {
-    return Error(Code::Unavailable, std::string(ports::kNoLeader));
+    return make_error(Code::Unavailable, ErrorReason::NoLeader, "No cluster leader");
 }
 
 void Replica::propose(cmd::Command command, raft::Consensus::Done done, uint64_t term) {

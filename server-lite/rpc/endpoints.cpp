@@ -8,6 +8,7 @@
 #include "base/contain.h"
 #include "model/server_fields.h"
 #include "proto/cluster/policy.pb.h"
+#include "server-lite/runtime/shutdown_error.h"
 
 namespace drover::server {
 namespace {
@@ -135,8 +136,7 @@ void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shar
                 respond(std::move(status).error());
         };
         if (here) return act();
-        if (!writer->second.pool->post(std::move(act)))
-            respond(Error(Code::Cancelled, "the server is shutting down"));
+        if (!writer->second.pool->post(std::move(act))) respond(shutdown_error());
         return;
     }
     auto reader = readers_.find(&method);
@@ -155,7 +155,7 @@ void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shar
         std::lock_guard lock(mutex_);
         waiting->sequence = next_read_++;
         if (stopped_)
-            refused = Error(Code::Cancelled, "the server is shutting down");
+            refused = shutdown_error();
         else if (waiting_.size() >= kWaitingMax)
             refused = Error(Code::ResourceExhausted, "too many requests are waiting");
         else
@@ -179,8 +179,7 @@ void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shar
             if (w && w->wake(w->cancelled) && !w->reader->pool->post([this, w] { run(w); })) run(w);
         });
     if (is_small(*waiting->reader, query)) return run(waiting);
-    if (!waiting->reader->pool->post([this, waiting] { run(waiting); }))
-        finish(waiting, Error(Code::Cancelled, "the server is shutting down"));
+    if (!waiting->reader->pool->post([this, waiting] { run(waiting); })) finish(waiting, shutdown_error());
 }
 
 // Answered sooner than another thread wakes.
@@ -272,7 +271,7 @@ void Endpoints::stop() {
         stopped_ = true;
         for (const auto& [sequence, read] : waiting_) left.push_back(read);
     }
-    for (auto& w : left) finish(w, Error(Code::Cancelled, "the server is shutting down"));
+    for (auto& w : left) finish(w, shutdown_error());
 }
 
 }  // namespace drover::server

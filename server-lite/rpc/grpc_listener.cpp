@@ -51,10 +51,6 @@ AllowedPeers callers_of(const MethodDescriptor* method) {
                                    : AllowedPeers::Any;
 }
 
-grpc::Status wire_status(const Error& error) {
-    return grpc::Status(static_cast<grpc::StatusCode>(error.code()), error.message());
-}
-
 // How many servers have passed it on.
 int hops_of(const grpc::GenericCallbackServerContext& context) {
     const auto found = context.client_metadata().find(ports::kHopsKey);
@@ -101,7 +97,7 @@ class Call final : public grpc::ServerGenericBidiReactor {
             if (const auto current =
                     router.check_client_lineage({found->second.data(), found->second.size()});
                 !current) {
-                Finish(wire_status(current.error()));
+                Finish(ports::wire_status(current.error()));
                 return;
             }
         StartRead(&request_bytes_);
@@ -133,11 +129,11 @@ class Call final : public grpc::ServerGenericBidiReactor {
 
  private:
     void answer(Result<std::unique_ptr<Message>> result) {
-        if (!result) return Finish(wire_status(result.error()));
+        if (!result) return Finish(ports::wire_status(result.error()));
         // The caller may have been removed while it waited. It may learn only that its own removal succeeded.
         if (const auto accepted = tls_.check(peer_);
             !accepted && method_ != &ports::cluster_method("Machines.Remove"))
-            return Finish(wire_status(accepted.error()));
+            return Finish(ports::wire_status(accepted.error()));
         grpc::Slice bytes((*result)->ByteSizeLong());
         (*result)->SerializeWithCachedSizesToArray(const_cast<uint8_t*>(bytes.begin()));
         response_bytes_ = grpc::ByteBuffer(&bytes, 1);

@@ -90,6 +90,16 @@ TEST_F(Rpc, PassesErrorsOn) {
     EXPECT_EQ(status.error_message(), "job not found");
 }
 
+TEST_F(Rpc, SendsAnErrorsReason) {
+    cluster::JobRegisterRequest request;
+    *request.mutable_job() = testing::batch_job("absent", 1);
+    request.set_enforce_index(true);
+    request.set_job_modify_index(7);
+    const auto status = call("/drover.cluster.Job/Register", request, nullptr);
+    EXPECT_EQ(status.error_message(), "Enforcing job modify index 7: job does not exist");
+    EXPECT_EQ(status.error_details(), "job-index-conflict");
+}
+
 TEST_F(Rpc, RefusesWhatIsNoCallOfOurs) {
     grpc::ClientContext a, b, c;
     EXPECT_EQ(call("/drover.cluster.Job/Explode", "", nullptr, a).error_code(),

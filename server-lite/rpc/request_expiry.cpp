@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/rpc/request_expiry.h"
 
+#include "base/error_reason.h"
 #include "ports/request_id.h"
 #include "proto/cluster/cluster.pb.h"
 #include "server-lite/state/request_limits.h"
@@ -24,9 +25,10 @@ Status check_request_expiry(const Replica& replica, const google::protobuf::Mess
             return false;
         });
     if (request_time >= complete_since) return {};
-    return make_error(Code::FailedPrecondition,
-                      "{}: the leader recognizes duplicates only of the last {}s, and this request is older",
-                      ports::kRequestExpired, std::max<int64_t>(0, now - complete_since) / kSecond);
+    return make_error(Code::FailedPrecondition, ErrorReason::RequestExpired,
+                      "the request ID has expired: the leader recognizes duplicates only of the last {}s, "
+                      "and this request is older",
+                      std::max<int64_t>(0, now - complete_since) / kSecond);
 }
 
 }  // namespace drover::server

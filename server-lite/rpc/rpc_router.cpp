@@ -4,6 +4,7 @@
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "base/contain.h"
+#include "base/error_reason.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/home.pb.h"
 #include "proto/cluster/policy.pb.h"
@@ -13,6 +14,7 @@
 #include "server-lite/rpc/hold.h"
 #include "server-lite/rpc/nomad_writes.h"
 #include "server-lite/rpc/request_expiry.h"
+#include "server-lite/runtime/shutdown_error.h"
 #include "server-lite/state/log_identity.h"
 #include "server-lite/telemetry/server_metrics.h"
 
@@ -58,10 +60,6 @@ std::shared_ptr<const google::protobuf::Message> without_wait(const google::prot
         copy->GetReflection()->MutableMessage(copy.get(), copy->GetDescriptor()->FindFieldByName("query"));
     static_cast<cluster::QueryOptions*>(query)->set_max_wait_ns(1);
     return copy;
-}
-
-Error shutting_down() {
-    return Error(Code::Cancelled, "the server is shutting down");
 }
 
 }  // namespace
@@ -360,7 +358,7 @@ void RpcRouter::on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Messa
     // leader deduplicates writes.
     if (((code == Code::Unavailable || code == Code::Cancelled) &&
          replica_.log().standing().role != raft::Role::Leader) ||
-        (code == Code::Unavailable && result.error().message() == ports::kNoLeader))
+        reason_of(result.error()) == ErrorReason::NoLeader)
         return retry_later(rpc, no_leader_error());
     rpc->done(std::move(result));
 }
@@ -381,7 +379,7 @@ void RpcRouter::forward(const CallPtr& rpc, const std::string& address) {
             schedule_poll();
         }
     }
-    if (!channel) return rpc->done(shutting_down());
+    if (!channel) return rpc->done(shutdown_error());
     channel->call(
         rpc->method, rpc->request, rpc->hops + 1,
         [this, rpc, cancel](Result<std::unique_ptr<Message>> result) {
@@ -410,8 +408,10 @@ void RpcRouter::on_forward_result(const CallPtr& rpc, Result<std::unique_ptr<Mes
         return retry_later(rpc,
                            make_error(Code::Unknown, "region \"{}\" is not responding: {}: {}", rpc->region,
                                       rpc->sent_to, took > kRegionTimeoutNs ? "timed out" : text));
-    if (recalled || text == ports::kNoLeader) return retry_later(rpc, no_leader_error());
-    retry_later(rpc, make_error(Code::Unavailable, "leader {}: {}", rpc->sent_to, text));
+    if (recalled || reason_of(result.error()) == ErrorReason::NoLeader)
+        return retry_later(rpc, no_leader_error());
+    retry_later(rpc, make_error(Code::Unavailable, ErrorReason::LeaderUnreachable, "leader {}: {}",
+                                rpc->sent_to, text));
 }
 
 void RpcRouter::retry_later(const CallPtr& rpc, Error error) {
@@ -427,7 +427,7 @@ void RpcRouter::retry_later(const CallPtr& rpc, Error error) {
             waiting_.push_back(rpc);
             return schedule_poll();
         }
-        if (stopped_) error = shutting_down();
+        if (stopped_) error = shutdown_error();
     }
     rpc->done(std::move(error));
 }
@@ -475,7 +475,7 @@ void RpcRouter::poll_pending() {
 }
 
 void RpcRouter::resume(const CallPtr& rpc) {
-    if (!replica_.pool.post([this, rpc] { route(rpc); })) rpc->done(shutting_down());
+    if (!replica_.pool.post([this, rpc] { route(rpc); })) rpc->done(shutdown_error());
 }
 
 void RpcRouter::stop() {
@@ -489,7 +489,7 @@ void RpcRouter::stop() {
     }
     endpoints_->stop();
     gate_.stop();
-    for (const auto& rpc : waiting) rpc->done(shutting_down());
+    for (const auto& rpc : waiting) rpc->done(shutdown_error());
     for (const auto& rpc : forwarded) rpc->cancel();
     std::unique_lock lock(mutex_);
     none_forwarded_.wait(lock, [this] { return forwarded_.empty(); });

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/error_reason.h"
 #include "tls/join_token.h"
 #include "tls/machine_name.h"
 
@@ -45,7 +46,7 @@ std::vector<RowPtr<Machines>> unnamed_servers(const State& state) {
 Status check_machine(const State& state, std::string_view machine_name, bool local_server) {
     if (is_revoked(state, machine_name))
         return make_error(
-            Code::Unauthenticated,
+            Code::Unauthenticated, ErrorReason::MachineRemoved,
             "machine {} was removed from the cluster: run `drover cluster join` with a new token",
             machine_name.substr(0, machine_name.find('.')));
     if (!local_server) return {};

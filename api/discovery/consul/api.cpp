@@ -321,7 +321,7 @@ void answer(const ExchangePtr& exchange, const Route& route, const std::string& 
     if (!query.datacenter.empty() && datacenters(query).count(query.datacenter) == 0)
         return exchange->fail(500, "No path to datacenter");
     auto body = route.answer(query);
-    if (!body) return exchange->fail(400, body.error().message());
+    if (!body) return exchange->fail(400, body.error());
     const uint64_t index = route.of_service ? catalog->index_of(query.ns, subject) : catalog->index();
     exchange->reply_json(std::move(*body), {{"X-Consul-Index", std::to_string(index)},
                                             {"X-Consul-KnownLeader", "true"},

@@ -8,6 +8,7 @@
 #include "http/retry.h"
 #include "http/service_error.h"
 #include "http/url.h"
+#include "server-lite/runtime/shutdown_error.h"
 
 namespace drover::server {
 namespace {
@@ -56,7 +57,7 @@ Status IdentityProviders::post(std::function<void(int64_t deadline)> work) {
         std::lock_guard lock(mutex_);
         --posted_;
     });
-    return taken ? Status() : Error(Code::Cancelled, "the server is shutting down");
+    return taken ? Status() : shutdown_error();
 }
 
 bool IdentityProviders::has_backlog() {

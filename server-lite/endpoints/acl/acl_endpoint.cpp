@@ -81,7 +81,9 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
         auto role = state.access_roles.get(link.id());
         if (!role && link.id().empty())
             for (const auto& named : state.access_roles.in(AccessRoles::ByName, link.name())) role = named;
-        if (!role) return invalid("cannot find role " + (link.id().empty() ? link.name() : link.id()));
+        if (!role)
+            return with_reason(invalid("cannot find role " + (link.id().empty() ? link.name() : link.id())),
+                               ErrorReason::RoleNotFound);
         link.set_id(role->id());
         link.set_name(role->name());
     }
@@ -174,7 +176,8 @@ void put_role(Replica& replica, const cluster::PutRoleRequest& r, Reply<cluster:
     if (status)
         for (const auto& policy : role.policies())
             if (!state->access_policies.get(policy.name()))
-                status = invalid("cannot find policy " + policy.name());
+                status =
+                    with_reason(invalid("cannot find policy " + policy.name()), ErrorReason::PolicyNotFound);
     if (status && !role.id().empty() && !state->access_roles.get(role.id()))
         status = Error(Code::NotFound, "ACL role not found");
     if (!status) return done(std::move(status).error());

@@ -3,6 +3,7 @@
 #pragma once
 #include <algorithm>
 
+#include "base/error_reason.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
 #include "server-lite/endpoints/common.h"
@@ -15,7 +16,7 @@ inline Error invalid(std::string text) {
 
 inline Status require_acls(const Replica& replica) {
     if (replica.options.config->acl().enabled()) return {};
-    return invalid("ACL support disabled");
+    return with_reason(invalid("ACL support disabled"), ErrorReason::AclDisabled);
 }
 
 inline void put_into(cmd::Command& command, cmd::AccessChange change) {

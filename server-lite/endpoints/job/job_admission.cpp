@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/endpoints/job/job_admission.h"
 
+#include "base/error_reason.h"
 #include "base/strings.h"
 #include "model/field_sizes.h"
 #include "model/gangs.h"
@@ -183,11 +184,11 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     DROVER_CHECK(admit_schedule(replica.runtime, job));
     if (model::is_periodic_active(job) && model::is_parameterized(job) && state::feature_level(state) < 2)
         return make_error(
-            Code::FailedPrecondition,
+            Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
             "a job that is both periodic and parameterized needs feature level 2: upgrade all servers first");
     if (!job.dependencies().empty() && job.type() == model::kJobTypeService &&
         state::feature_level(state) < 4)
-        return make_error(Code::FailedPrecondition,
+        return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
                           "a service with dependencies needs feature level 4: upgrade all servers first");
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())

@@ -21,6 +21,7 @@
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/write_result.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/runtime/shutdown_error.h"
 #include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 
@@ -351,7 +352,7 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
                     });
                     if (!status) done(status.error());
                 }))
-                done(Error(Code::Cancelled, "the server is shutting down"));
+                done(shutdown_error());
         },
         [](const JobRegisterRequest& r, const State& s, uint64_t index) {
             const auto& id = r.job().id();

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Runs service.
+#include "base/error_reason.h"
 #include "base/strings.h"
 #include "model/interruption.h"
 #include "model/runs.h"
@@ -283,7 +284,7 @@ Status select_requeued(const State& state, const model::Job& job, const RunContr
 Status authorize_control(const State& state, const Caller& caller, const model::Job& job, bool only_own) {
     if (only_own && !caller.rights.management() && !job.submitter().empty() &&
         job.submitter() != admission::submitter_of(state, caller))
-        return make_error(Code::PermissionDenied,
+        return make_error(Code::PermissionDenied, ErrorReason::NotRunOwner,
                           "Permission denied: run {:?} belongs to {:?}. Only `drover job` commands can "
                           "change it, and cancel and requeue need -force",
                           job.id(), job.submitter());
@@ -303,7 +304,7 @@ Status check_retry_user(const State& state, const Caller& caller, const model::J
     const auto allowed = admission::check_run_settings(state, caller, job);
     if (allowed || allowed.error().code() != Code::PermissionDenied) return {};
     return make_error(
-        Code::PermissionDenied,
+        Code::PermissionDenied, ErrorReason::NotRunOwner,
         "Permission denied: run {0:?} belongs to {1:?}, and does not use this token's Unix user: "
         "ask {1:?} to retry it, or submit the command yourself",
         job.id(), job.submitter());

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The ClusterCA, JoinTokens and Machines services.
+#include "base/error_reason.h"
 #include "base/host_port.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -89,8 +90,8 @@ Result<cluster::CreateJoinTokenResponse> new_join_token(const Replica& replica,
     const auto state = replica.store.snapshot();
     DROVER_TRY(const auto ca, require_ca(*state));
     if (r.role() == tls::kRegionRole && !names_machines(*state))
-        return make_error(Code::FailedPrecondition, "federation needs feature level {}: upgrade all servers",
-                          kMachineIdentityLevel);
+        return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
+                          "federation needs feature level {}: upgrade all servers", kMachineIdentityLevel);
     if (const auto authoritative = replica.authoritative_region();
         r.role() == tls::kRegionRole && !authoritative.empty() && authoritative != replica.region)
         return make_error(Code::FailedPrecondition,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The methods of the Regions service that federate clusters, each of which has its own CA.
+#include "base/error_reason.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/regions.pb.h"
@@ -164,7 +165,7 @@ class FederationService {
                 "the authoritative region of {:?} is {:?}, not {:?}: create the token in that region",
                 replica_.region, own, authoritative);
         if (state::feature_level(current) < kMachineIdentityLevel)
-            return make_error(Code::FailedPrecondition,
+            return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
                               "federation needs feature level {}: upgrade the servers of region {:?}",
                               kMachineIdentityLevel, replica_.region);
         if (!membership_.gossip() || membership_.gossip()->primary_key().empty())

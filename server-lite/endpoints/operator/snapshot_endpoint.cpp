@@ -11,6 +11,7 @@
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/leader/leader.h"
+#include "server-lite/runtime/shutdown_error.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -67,7 +68,8 @@ Status await_feature_level(const Replica& replica, const DutyRef<Leader>& curren
         // Do not return Unavailable here: the caller would retry, but its uploaded snapshot has already been
         // consumed.
         if (replica.runtime.mono_now() > deadline)
-            return Error(Code::FailedPrecondition, term->upgrades.refusal(level, "this snapshot").message());
+            return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel, "{}",
+                              term->upgrades.refusal(level, "this snapshot").message());
         const auto tick = std::make_shared<std::promise<void>>();
         const auto ticked = tick->get_future();
         term->after(50 * kMillisecond, [tick] { tick->set_value(); });
@@ -138,7 +140,7 @@ void register_snapshot_endpoints(Endpoints& e, Keyring& keyring, KeyExchange* ke
                 reply_with_index(done)(
                     use_upload(restore_snapshot, replica, keyring, key_exchange, current_leader, *files, *r));
             }))
-            done(Error(Code::Cancelled, "the server is shutting down"));
+            done(shutdown_error());
     });
 }
 

@@ -189,9 +189,8 @@ Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& scope
 void reopen_unchanged_volumes(const State& state, const std::string& node_id, int64_t now,
                               cmd::Command& command) {
     for (const auto& volume : state.volumes.in(Volumes::ByNode, node_id))
-        if (volume->state() == model::kVolumeUnavailable &&
-            volume->error().starts_with(model::kVolumeUnchanged) && !volume->host_path().empty() &&
-            now - volume->modify_time() > 5 * kSecond)
+        if (volume->state() == model::kVolumeUnavailable && model::left_volume_unchanged(volume->error()) &&
+            !volume->host_path().empty() && now - volume->modify_time() > 5 * kSecond)
             (*command.mutable_volume_change()->add_done() = *volume).clear_error();
 }
 

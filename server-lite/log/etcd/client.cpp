@@ -6,6 +6,7 @@
 #include "base/files.h"
 #include "base/host_port.h"
 #include "proto/etcd/rpc.grpc.pb.h"
+#include "server-lite/runtime/shutdown_error.h"
 
 namespace drover::server::etcd {
 namespace {
@@ -188,12 +189,12 @@ Result<Response> Client::send(const std::shared_ptr<Connection>& connection, con
         const std::lock_guard lock(mutex_);
         return stopped_ && !after_stop;
     };
-    if (stopped()) return Error(Code::Cancelled, "the server is shutting down");
+    if (stopped()) return shutdown_error();
     call.context.set_deadline(deadline_in(kCallTimeoutNs));
     Response response;
     const grpc::Status status = method(*connection, &call.context, request, &response);
     if (status.ok()) return response;
-    if (stopped()) return Error(Code::Cancelled, "the server is shutting down");
+    if (stopped()) return shutdown_error();
     auto failed = error(*connection, status);
     if (failed.code() == Code::Unavailable) fail_over(connection);
     return failed;
@@ -290,7 +291,7 @@ Error Client::watch(const rpc::WatchCreateRequest& request,
     if (!current->empty()) call.context.AddMetadata("token", *current);
     {
         const std::lock_guard lock(mutex_);
-        if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
+        if (stopped_) return shutdown_error();
     }
     call.context.AddMetadata("hasleader",
                              "true");  // etcd ends the watch if it loses its quorum
@@ -312,7 +313,7 @@ Error Client::watch(const rpc::WatchCreateRequest& request,
     const auto status = stream->Finish();
     if (!why.empty()) forget_token(**connected);  // etcd reports an expired token by cancelling the watch
     const std::lock_guard lock(mutex_);
-    if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
+    if (stopped_) return shutdown_error();
     return why.empty() ? error(**connected, status) : Error(Code::Unavailable, why);
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Joining, leaving and cluster-wide keyring operations.
 #include "base/host_port.h"
+#include "ports/reason_codec.h"
 #include "server-lite/membership/gossip_io/gossip_impl.h"
 
 namespace drover::server::gossip {
@@ -31,7 +32,7 @@ void Gossip::Impl::join_peer(Pool& pool, const Address& peer,
             if (auto stepped = pool.step(mono_now(), peer, *packet); !stepped) {
                 const auto& reason = stepped.error().message();
                 const bool other_cluster = packet->sender().ends_with("." + o.region) &&
-                                           reason.find(kDifferentClusters) != std::string::npos;
+                                           ports::decode_reason("", reason) == ErrorReason::DifferentCluster;
                 return done(other_cluster ? Error(Code::AlreadyExists, reason) : stepped.error());
             }
             pump();
