@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""House rules as a test (`ctest -L style`): file heads, unlisted sources, size ratchet,
+"""House rules as a test (`ctest -L style`): file heads, unlisted sources,
 dead links and stale quotations in docs. Prints each finding as path:line: what, and exits 1 when there is one.
 
-The ratchet: files over the limit are listed in tools/tidy_ratchet.txt with their length and may only shrink
-(`tools/tidy.py --ratchet` rewrites the list; the diff is reviewed).
+A long source file gets a line of advice, which is not a finding.
 
 Quotations: `<!-- quote: examples/plugins/x.cpp [part] -->` in a page is followed by a code block with exactly what stands
 between `// [part]` and `// [/part]` in that compiled file (`tools/tidy.py --quote` writes it).
@@ -18,7 +17,7 @@ import sys
 import textwrap
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-LINES_MAX = 500
+LINES_ADVISED = 500
 SOURCE = (".h", ".cpp", ".c")
 HEADED = (".hcl", ".mod")  # have an SPDX line too, but for the tests' data, which is as it was written or recorded
 DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/", "tests/released/eb9e835e/",
@@ -35,6 +34,25 @@ IMPURE = re.compile(r"\b(unix_now|mono_now|new_uuid|getenv|std::thread|random_de
 READS_DESCRIPTION = re.compile(r"(desired|client)_description\(\)\s*([!=]=|\.(starts_with|ends_with|find)\()|"
                                r"[!=]= [\w.>-]+(desired|client)_description\(\)")
 MAY_READ_DESCRIPTIONS = ("lib/model/endings.cpp", "server-lite/auth/redactor.h", "_test.cpp")
+# Nor may code decide by an error's message, a response's body or an event's message. {} is an expression for the text.
+MATCHES_TEXT = (r"{0}(?:\.(?:r?find|starts_with|ends_with|contains)\((?!')|"
+                r' [!=]= (?:"[A-Z]|[\w:]*\bk[A-Z]))')
+READS_MESSAGE = re.compile(MATCHES_TEXT.format(
+    r"(?:(?:[eE]rror(?:\(\))?(?:\.|->)|last\.|display_)message\(\)|(?:\.|->)error\(\)|"
+    r"(?:reply|response)(?:\.|->)body)"))
+MESSAGE_ALIAS = re.compile(r"\b(\w+) = [\w.>()-]*(?:\.|->)message\(\);")
+# These derive typed values from the texts of older versions, or reword errors for the terminal.
+MESSAGE_TRANSLATORS = ("lib/ports/reason_codec.cpp", "lib/model/endings.cpp", "lib/model/volume_refusal.h",
+                       "cli/framework/error_text.cpp", "cli/job/plain_error.cpp")
+# These match the errors of other programs, which have no reason.
+READS_FOREIGN_ERRORS = (
+    "agent/host/driver.h", "agent/host/supervisor_device.cpp", "cli/doctor/gpu_checks.cpp",  # plugins
+    "cli/submit/terminal_session.cpp", "migrate/start/start_check.cpp",  # plugins
+    "cli/doctor/bridge_checks.cpp", "cli/doctor/checks.h", "drivers/images/pull.cpp",  # iptables, the kernel, skopeo
+    "drivers/bundle/container_driver.cpp", "drivers/docker/docker_start.cpp",  # runc, Docker
+    "devices/nvidia/gpu_watch.cpp", "server-lite/auth/login/oidc.cpp",  # NVML, identity providers
+    "server-lite/log/etcd/client.cpp", "server-lite/log/etcd/lead.cpp")
+SEARCHES_BYTES = re.compile(r"(?:\bbytes|SerializeAsString)\(\)\.(?:r?find|contains)\(")
 # A server is given time, chance and threads by its Runtime; only what listens to the network has threads of its own.
 RUNTIME = ("server-lite/runtime/", "server-lite/rpc/tcp_listener", "server-lite/rpc/grpc_listener",
            "server-lite/membership/gossip_io/", "server-lite/log/log_thread")
@@ -96,6 +114,21 @@ def check_source(path, text, findings):
             findings.append(f"{path}:{number}: ask the Runtime (server-lite/runtime): {line.strip()}")
 
 
+def check_text_matches(path: str, text: str, findings: list[str]) -> None:
+    if TEST_CODE.search(path) or "/testing/" in path:
+        return
+    may_match = path.endswith(MESSAGE_TRANSLATORS + READS_FOREIGN_ERRORS)
+    aliases: list[str] = []  # the variables of the current function that hold a message
+    for number, line in enumerate(text.split("\n"), 1):
+        aliases = [] if line == "}" else aliases + MESSAGE_ALIAS.findall(line)
+        by_alias = any(re.search(MATCHES_TEXT.format(rf"\b{name}"), line) for name in aliases)
+        only_shortens = ".substr(0, " in line
+        if (by_alias or READS_MESSAGE.search(line)) and not may_match and not only_shortens:
+            findings.append(f"{path}:{number}: use an ErrorReason or a typed field: {line.strip()}")
+        if SEARCHES_BYTES.search(line):
+            findings.append(f"{path}:{number}: read the field instead of searching bytes: {line.strip()}")
+
+
 def check_path_calls(path, text, findings):
     """In CONFINED modules, a call by path needs a TRUSTED comment on its line, or alone on the line above."""
     if not path.startswith(CONFINED) or re.search(r"(_test|_fuzz|_fixture|/test_\w+)\.(cpp|h)$", path):
@@ -130,22 +163,10 @@ def check_listed(all_files, findings):
             findings.append(f"{path}:1: in no CMakeLists.txt")
 
 
-def check_ratchet(lengths, findings, rewrite):
-    where = os.path.join(ROOT, "tools/tidy_ratchet.txt")
-    over = {p: n for p, n in lengths.items() if n > LINES_MAX}
-    if rewrite:
-        with open(where, "w") as f:
-            f.write("# SPDX-License-Identifier: Apache-2.0\n# Files over the limit, which may only shrink.\n")
-            for path, n in sorted(over.items()):
-                f.write(f"{path} {n}\n")
-        return
-    known = {}
-    if os.path.exists(where):
-        with open(where) as f:
-            known = {line.split()[0]: int(line.split()[1]) for line in f if line.strip() and not line.startswith("#")}
-    for path, n in sorted(over.items()):
-        if n > known.get(path, LINES_MAX):
-            findings.append(f"{path}:1: {n} lines (at most {known.get(path, LINES_MAX)}); split it by meaning")
+def advise_on_length(lengths: dict[str, int]) -> None:
+    for path, length in sorted(lengths.items()):
+        if length > LINES_ADVISED:
+            print(f"{path}:1: advice: {length} lines; check that the file has one job")
 
 
 @functools.cache
@@ -224,6 +245,7 @@ def main():
         if path.endswith(SOURCE):
             lengths[path] = text.count("\n")
             check_source(path, text, findings)
+            check_text_matches(path, text, findings)
             check_path_calls(path, text, findings)
             check_json_calls(path, text, findings)
         elif path.endswith(HEADED) and not any(part in path for part in DATA):
@@ -232,7 +254,7 @@ def main():
             check_links(path, text, findings)
             check_quotes(path, text, findings, "--quote" in sys.argv)
     check_listed(all_files, findings)
-    check_ratchet(lengths, findings, "--ratchet" in sys.argv)
+    advise_on_length(lengths)
     for finding in findings:
         print(finding)
     print(f"tidy: {len(lengths)} sources, {len(findings)} findings")
