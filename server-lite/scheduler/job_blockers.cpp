@@ -92,7 +92,8 @@ std::optional<JobBlocker> deployment_blocker(const State& state, const JobPtr& j
     if (job->stop() || !latest || !is_of_version(*latest, *job)) return {};
     JobBlocker diagnosis;
     const auto as = [&](const char* kind, const std::string& description) {
-        return make_wait(kind, description, latest->modify_time(), diagnosis.alloc_id);
+        return classified({JobBlocker::Cause::Wait, description, latest->modify_time(), diagnosis.alloc_id},
+                          kind, JobBlocker::Warning);
     };
     const bool paused = latest->status() == model::kDeploymentPaused;
     if (!paused && model::deployment_active(latest->status()) && needs_manual_promotion(state, *latest))
