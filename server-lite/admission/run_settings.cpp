@@ -126,7 +126,7 @@ Status check_users(const model::Namespace& ns, const std::string& submitter, boo
 }  // namespace
 
 std::string submitter_of(const State& state, const Caller& caller) {
-    if (state::feature_level(state) < kRunsLevel) return "";
+    if (!has(state, Feature::Runs)) return "";
     if (caller.token)
         return caller.token->name().empty() ? caller.token->accessor_id() : caller.token->name();
     const auto record = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server::admission {
@@ -27,7 +28,7 @@ class RunSettings : public ::testing::Test {
  protected:
     void SetUp() override {
         auto features = std::make_shared<cmd::FeatureLevel>();
-        features->set_level(kRunsLevel);
+        features->set_level(level_of(Feature::Runs));
         state_.features = features;
         configure(R"(users { key: "alice" value: "2001:2001" } users { key: "bob" value: "bob" })");
     }

@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "server-lite/fsm/apply_restore.h"
-#include "server-lite/state/run_results.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 
@@ -13,7 +13,8 @@ uint64_t last_run_number_to_restore(const State& current, const State& saved, in
     constexpr int64_t kBurst = 1'000'000, kPerSecond = 100, kPerSecondLater = 2;
     constexpr int64_t kWeekSeconds = 7 * (24 * kHour / kSecond);
     // Servers of a lower feature level have no run numbers, nor has a state from Nomad.
-    if (!stores_results(current) || saved.on_hold() || continues_snapshot(current, saved, saved.index))
+    if (!has(current, Feature::RunNumbers) || saved.on_hold() ||
+        continues_snapshot(current, saved, saved.index))
         return saved.last_run_number;
     const int64_t seconds = std::max<int64_t>(0, age_ns / kSecond), recent = std::min(seconds, kWeekSeconds);
     return saved.last_run_number +

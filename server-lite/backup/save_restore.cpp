@@ -71,8 +71,8 @@ Status check_snapshot_ca(const State& current, State& saved) {
         enrolled);
 }
 
-// Removes the machines and nodes that a restore has brought back. From kRestoreProtocolLevel on, the FSM does
-// it.
+// Removes the machines and nodes that a restore has brought back. From Feature::RestoreProtocol on, the FSM
+// does it.
 Status repeat_removals(const RestoreTarget& target, const State& before, const State& saved) {
     if (before.cluster_id != saved.cluster_id || before.index < saved.index) return {};
     cmd::Command command;
@@ -129,7 +129,7 @@ Result<RestorePlan> check_restorable(const RestoreTarget& target, int fd,
     // New servers may be about to raise their level. Among older servers, the restore works without the
     // protocol.
     if (!saved.on_hold() && saved.cluster_id != target.replica.store.snapshot()->cluster_id)
-        (void)target.await_feature_level(kRestoreProtocolLevel);
+        (void)target.await_feature_level(level_of(Feature::RestoreProtocol));
     const bool has_keys = !bundle.wrapped_key().empty();
     if (has_keys && !request.data_key().empty()) {
         DROVER_TRY(const auto data_key, crypto::Key::from(request.data_key()));
@@ -249,7 +249,7 @@ Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
     }
     // A state that was imported from Nomad waits for its nodes by its hold.
     const auto before = target.replica.store.snapshot();
-    const bool reconciles = state::feature_level(*before) >= kRestoreProtocolLevel && !plan.saved.on_hold();
+    const bool reconciles = has(*before, Feature::RestoreProtocol) && !plan.saved.on_hold();
     const uint64_t min_index = reconciles ? restore_min_index(target.replica.runtime.unix_now()) : 0;
     DROVER_TRY(const auto index, replicate_snapshot(target.replica, fd, plan, target.term, min_index,
                                                     request.write().request_id()));
@@ -264,7 +264,7 @@ Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
 
 Result<cluster::RestorePreview> preview_snapshot(const RestoreTarget& target, int fd,
                                                  const cluster::RestoreRequest& request) {
-    DROVER_CHECK(target.await_feature_level(kRestoreProtocolLevel).context("preview a restore"));
+    DROVER_CHECK(target.await_feature_level(level_of(Feature::RestoreProtocol)).context("preview a restore"));
     DROVER_TRY(const auto keys, Keyring::open(""));
     DROVER_TRY(const auto plan, check_restorable(target, fd, request, *keys));
     auto missing_keys = root_key_ids(plan.saved);

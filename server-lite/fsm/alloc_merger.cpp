@@ -6,10 +6,10 @@
 #include "model/endings.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 #include "server-lite/state/pending_eval.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
@@ -35,9 +35,10 @@ bool rolls_back_in_steps(const State& state, const model::Job& job, const model:
                          const model::Allocation& seen) {
     const auto* group = model::find_group(job, seen.task_group());
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
-    return stores_results(state) && !model::runs_to_completion(job.type()) && !model::terminal(seen) &&
-           runs.create_index() == job.create_index() && runs.job_modify_index() > job.job_modify_index() &&
-           group && group->update().max_parallel() > 0 && group->gang().empty() &&
+    return has(state, Feature::RestoreInFlight) && !model::runs_to_completion(job.type()) &&
+           !model::terminal(seen) && runs.create_index() == job.create_index() &&
+           runs.job_modify_index() > job.job_modify_index() && group && group->update().max_parallel() > 0 &&
+           group->gang().empty() &&
            (!deployment ||
             (deployment->status() == model::kDeploymentSuccessful && !deployment->is_multiregion()));
 }
@@ -53,7 +54,7 @@ bool may_be_stopping(const model::Job& runs, const model::Allocation& seen) {
 // Returns true if the allocation is stopping. Its replacement must wait for it, and it may yet succeed.
 bool is_handing_over(const State& state, const model::Job& job, const model::Job& runs,
                      const model::Allocation& seen) {
-    return stores_results(state) && may_be_stopping(runs, seen) &&
+    return has(state, Feature::RestoreInFlight) && may_be_stopping(runs, seen) &&
            model::is_interruption(seen.stop_reason()) && runs.job_modify_index() == job.job_modify_index();
 }
 
@@ -66,7 +67,7 @@ bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen)
 }  // namespace
 
 void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, const JobPtr& runs) {
-    if (!stores_results(w_.state())) held.mutable_alloc()->clear_end_cause();
+    if (!has(w_.state(), Feature::EndReasons)) held.mutable_alloc()->clear_end_cause();
     const auto& seen = held.alloc();
     if (seen.node_id() != node.id() || seen.create_index() == 0) return;
     if (const auto record = w_.state().alloc(seen.id())) {
@@ -81,7 +82,8 @@ void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, con
     const auto job = w_.state().job(seen.namespace_(), seen.job_id());
     if (!job) return note_periodic_run(node, seen);
     // Its volumes have the latest data, even if the allocation itself is not adopted.
-    if (stores_results(w_.state()) && in_pool(*job, node) && seen.create_index() < w_.state().restored)
+    if (has(w_.state(), Feature::UniqueVolumeClaims) && in_pool(*job, node) &&
+        seen.create_index() < w_.state().restored)
         claim_volumes(w_, seen);
     if (job->stop() || !in_pool(*job, node) || seen.deployment_status().canary()) return;
     if (const auto version = adoptable_version(held))
@@ -110,7 +112,8 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
         model::awaits_missing_node(*record->alloc))
         change_alloc(w_, record, [&](model::Allocation& alloc) {
             // As when a node reconnects, the evaluation for `lost_after` no longer applies.
-            if (stores_results(w_.state()) && alloc.client_status() == model::kAllocClientUnknown &&
+            if (has(w_.state(), Feature::RestoreInFlight) &&
+                alloc.client_status() == model::kAllocClientUnknown &&
                 seen.client_status() != model::kAllocClientUnknown)
                 alloc.clear_followup_eval_id();
             alloc.set_client_status(seen.client_status());
@@ -118,7 +121,7 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
             alloc.set_end_cause(seen.end_cause());
             *alloc.mutable_task_states() = seen.task_states();
             if (source_ == Source::Servers) *alloc.mutable_alloc_states() = seen.alloc_states();
-            if (source_ == Source::Servers && stores_results(w_.state()) &&
+            if (source_ == Source::Servers && has(w_.state(), Feature::RestoreInFlight) &&
                 seen.desired_transition().has_template_restart_time())
                 alloc.mutable_desired_transition()->set_template_restart_time(
                     seen.desired_transition().template_restart_time());
@@ -153,7 +156,7 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
     const auto& state = w_.state();
     const uint64_t created = std::min(seen.create_index(), state.restored - 1);
     const bool stopping =
-        may_be_stopping(*version, seen) && source_ == Source::Servers && stores_results(state);
+        may_be_stopping(*version, seen) && source_ == Source::Servers && has(state, Feature::RestoreInFlight);
     std::vector<std::string> no_slot;  // its replacement takes the place
     auto& slot = stopping && !seen.next_allocation().empty() ? no_slot : slot_of(*version, seen);
     for (const auto& id : slot) {
@@ -209,7 +212,7 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
 // The node stops `seen`. Its predecessors must be replaced now, even if their own nodes never report.
 void AllocMerger::end_predecessors(const model::Job& job, const model::Allocation& seen) {
     const bool has_claim =
-        stores_results(w_.state()) && seen.create_index() < w_.state().restored &&
+        has(w_.state(), Feature::UniqueVolumeClaims) && seen.create_index() < w_.state().restored &&
         std::ranges::any_of(seen.volumes(), [](const auto& volume) { return volume.second.sticky(); });
     const bool may_have_finished = model::runs_to_completion(job.type());
     if (may_have_finished && !has_claim) return;
@@ -251,7 +254,7 @@ void AllocMerger::stop(const AllocPtr& record, model::StopReason reason, std::st
         if (model::server_terminal(alloc)) return;
         mark_stopped(w_, alloc, reason);
         // Of the ended allocations of a sysbatch job, older schedulers replace only evicted ones.
-        if (record->job->type() == model::kJobTypeSysBatch && !stores_results(w_.state()))
+        if (record->job->type() == model::kJobTypeSysBatch && !has(w_.state(), Feature::RunResults))
             alloc.set_desired_status(std::string(model::kAllocDesiredEvict));
     });
 }

@@ -10,8 +10,8 @@
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/fsm/ledger.h"
 #include "server-lite/state/dependencies.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/request_limits.h"
-#include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -41,7 +41,7 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry) {
         if (command.has_private_environment())
             DROVER_CHECK(variable_change(w, command.private_environment()));
         job.set_run_number(existing ? existing->run_number() : 0);
-        if (job.run_number() == 0 && is_run(job) && stores_results(w.state())) {
+        if (job.run_number() == 0 && is_run(job) && has(w.state(), Feature::RunNumbers)) {
             job.set_run_number(w.state().last_run_number + 1);
             w.state().last_run_number += run_numbers_taken(job);
         }
@@ -166,8 +166,8 @@ Status autopilot_set(StateWriter& w, const cmd::AutopilotSet& command) {
 }
 
 Status reap(StateWriter& w, const cmd::Reap& command) {
-    // Jobs that were registered again since they were looked at. What a batch job has done is not to be done again, so
-    // that they keep their history too.
+    // Jobs that were registered again since they were looked at. What a batch job has done is not to be done
+    // again, so that they keep their history too.
     std::set<std::string> alive;
     for (const auto& ref : command.jobs()) {
         const auto job = w.state().job(ref.namespace_(), ref.id());
@@ -409,7 +409,7 @@ void transition(StateWriter& w, const std::string& id, const model::DesiredTrans
             (wanted.urgent_stop() && !known.urgent_stop()) || (wanted.force_stop() && !known.force_stop()))
             alloc.set_alloc_modify_index(w.index());
         alloc.mutable_desired_transition()->MergeFrom(wanted);
-        if (wanted.force_stop() && stores_results(w.state()) && found->brief.server_terminal &&
+        if (wanted.force_stop() && has(w.state(), Feature::ForcedStop) && found->brief.server_terminal &&
             !found->brief.client_terminal && is_cut_off(w.state().node(alloc.node_id()).get()))
             change_client_status(w, alloc, model::kAllocClientLost);
     });

@@ -8,8 +8,6 @@
 namespace drover::server {
 namespace {
 
-constexpr uint32_t kUniqueSecretsLevel = 2;
-
 Status check_bootstrap(const State& state, uint64_t reset_index) {
     const auto before = state.access_bootstrap.get("");
     if (before && before->index() != reset_index)
@@ -53,7 +51,7 @@ Status check_token_change(const State& state, const cmd::AccessChange& change) {
 }
 
 Status access_change(StateWriter& w, const cmd::AccessChange& change) {
-    if (!change.copied() && state::feature_level(w.state()) >= kUniqueSecretsLevel)
+    if (!change.copied() && has(w.state(), Feature::UniqueTokenSecrets))
         DROVER_CHECK(check_token_change(w.state(), change));
     if (change.bootstrap()) DROVER_CHECK(bootstrap_acls(w, change.reset_index()));
     if (!change.copied()) DROVER_CHECK(check_role_names(w.state(), change));

@@ -19,8 +19,7 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     if (found->brief.end_cause == model::END_SUCCEEDED && found->alloc->desired_transition().migrate())
         return;  // nothing is left to migrate
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
-    if (constexpr uint32_t kUrgentStopLevel = 3;
-        evicts && is_stopping(*found) && state::feature_level(w.state()) >= kUrgentStopLevel) {
+    if (evicts && is_stopping(*found) && has(w.state(), Feature::UrgentStop)) {
         model::DesiredTransition urgent;
         urgent.set_urgent_stop(true);
         return transition(w, stop.alloc_id(), urgent);
@@ -29,9 +28,10 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     change_alloc(w, found, [&](model::Allocation& alloc) {
         alloc.set_desired_status(stop.desired_status());
         alloc.set_desired_description(stop.description());
-        if (stores_results(w.state())) alloc.set_stop_reason(stop.reason());
+        if (has(w.state(), Feature::EndReasons)) alloc.set_stop_reason(stop.reason());
         if (!model::client_terminal(alloc)) {
-            const bool forced = alloc.desired_transition().force_stop() && stores_results(w.state());
+            const bool forced =
+                alloc.desired_transition().force_stop() && has(w.state(), Feature::ForcedStop);
             if (forced ? is_cut_off(w.state().node(alloc.node_id()).get())
                        : is_gone(w.state(), alloc.node_id()))
                 change_client_status(w, alloc, model::kAllocClientLost);
@@ -83,7 +83,7 @@ void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr&
     if (!found) return;
     const auto old = found->alloc.without(kAllocMetrics | kAllocResources);
     if (old.desired_status() == model::kAllocDesiredEvict) return;  // preempted since the plan was made
-    if (found->brief.server_terminal && stores_results(w.state())) return;
+    if (found->brief.server_terminal && has(w.state(), Feature::Handover)) return;
     model::Allocation alloc = update;
     alloc.set_end_cause(old.end_cause());
     *alloc.mutable_task_states() = old.task_states();
@@ -113,7 +113,7 @@ void follow_up(StateWriter& w, const cmd::AllocFollowup& followup) {
 void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
     const auto node = found ? w.state().node(found->alloc->node_id()) : nullptr;
     if (!node) return;
-    const bool may_have_started = stores_results(w.state()) && !found->brief.terminal() &&
+    const bool may_have_started = has(w.state(), Feature::Handover) && !found->brief.terminal() &&
                                   found->brief.client_status == model::kAllocClientPending;
     if (found->brief.client_status != model::kAllocClientRunning && !may_have_started) return;
     if (node->status() != model::kNodeStatusDisconnected && node->status() != model::kNodeStatusDown) return;
@@ -135,7 +135,7 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
                       Allocation::kTaskStatesFieldNumber, Allocation::kModifyIndexFieldNumber,
                       Allocation::kModifyTimeFieldNumber, Allocation::kEndCauseFieldNumber});
     patch.Clear();
-    if (stores_results(w.state()))
+    if (has(w.state(), Feature::EndReasons))
         patch.set_end_cause(model::reported_end_cause(update, found.brief.stop_reason));
     patch.set_client_status(update.client_status());
     patch.set_client_description(update.client_description());
@@ -186,7 +186,7 @@ void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_
 void mark_stopped(StateWriter& w, model::Allocation& alloc, model::StopReason reason) {
     alloc.set_desired_status(std::string(model::kAllocDesiredStop));
     alloc.set_desired_description(model::stop_description(reason));
-    if (stores_results(w.state())) alloc.set_stop_reason(reason);
+    if (has(w.state(), Feature::EndReasons)) alloc.set_stop_reason(reason);
     alloc.set_alloc_modify_index(w.index());
 }
 

@@ -80,7 +80,7 @@ void limit_removals(StateWriter& w, const std::string& role) {
 void remove_enrollment(StateWriter& w, const std::string& machine_id, const std::string& server_id) {
     const auto machine = w.state().machines.get(machine_id);
     w.remove<Machines>(machine_id);
-    if (!machine || state::feature_level(w.state()) < kMachineIdentityLevel) return;
+    if (!machine || !has(w.state(), Feature::MachineIdentity)) return;
     limit_removals(w, machine->role());
     auto removed = std::make_shared<cluster::RemovedMachine>();
     removed->set_id(machine_id);

@@ -21,7 +21,8 @@ void put_launch(StateWriter& w, const model::Job& job, int64_t at, const std::st
 
 JobPtr unfinished_child(const State& state, const model::Job& parent) {
     const auto children = state.unfinished_children(parent.namespace_(), parent.id());
-    if (!children.empty() || !stores_results(state)) return children.empty() ? nullptr : children.front();
+    if (!children.empty() || !has(state, Feature::Handover))
+        return children.empty() ? nullptr : children.front();
     JobPtr stopping;  // the latest child is dead as soon as its tasks are told to stop
     state.jobs.scan_back(job_key(parent.namespace_(), parent.id() + "/periodic-~"),
                          [&](std::string_view, const JobPtr& job) {
@@ -37,7 +38,7 @@ void skip_launch(StateWriter& w, const cmd::PeriodicLaunch& last, int64_t at, co
     auto launch = std::make_shared<cmd::PeriodicLaunch>(last);
     launch->set_at(at);
     launch->clear_refusal();
-    if (state::feature_level(w.state()) >= 3) {
+    if (has(w.state(), Feature::LaunchHistory)) {
         launch->set_skipped(last.skipped() + 1);
         launch->set_unfinished_run_id(unfinished.id());
     }

@@ -10,7 +10,7 @@ namespace {
 constexpr size_t kNodePoolsMax = 10'000;
 
 bool pool_needs_row(const State& state, const std::string& name) {
-    return state::feature_level(state) >= kNodePoolsLevel && !name.empty() && !is_built_in_pool(name) &&
+    return has(state, Feature::NodePools) && !name.empty() && !is_built_in_pool(name) &&
            !state.node_pools.get(name);
 }
 

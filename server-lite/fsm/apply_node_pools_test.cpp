@@ -4,6 +4,7 @@
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/apply.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {
@@ -21,7 +22,7 @@ TEST(NodePoolUpgrade, PoolsAreStoredOnlyOnceAllServersSupportThem) {
     EXPECT_TRUE(all_node_pools(cluster).get("gpu"));
     const State old_snapshot = cluster;
 
-    command.mutable_feature_level()->set_level(kNodePoolsLevel);
+    command.mutable_feature_level()->set_level(level_of(Feature::NodePools));
     ASSERT_TRUE(commit());
     command.mutable_node_remove()->add_node_ids("n");
     ASSERT_TRUE(commit());

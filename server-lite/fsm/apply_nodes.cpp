@@ -4,7 +4,7 @@
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/apply_restore.h"
 #include "server-lite/state/attempts.h"
-#include "server-lite/state/run_results.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -22,7 +22,7 @@ void add_event(model::Node& node, const model::NodeEvent& event, uint64_t index)
 void lose_stopped(StateWriter& w, const std::string& node_id) {
     for (const auto& found : w.state().node_allocs(node_id)) {
         if (!model::server_terminal(*found->alloc) || model::client_terminal(*found->alloc)) continue;
-        if (!stores_results(w.state()))
+        if (!has(w.state(), Feature::Handover))
             change_alloc(w, found,
                          [](auto& alloc) { alloc.set_client_status(std::string(model::kAllocClientLost)); });
         else if (!w.state().node(node_id) || !must_confirm_stop(*found))

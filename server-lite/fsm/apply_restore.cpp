@@ -8,9 +8,9 @@
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/alloc_merger.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/removals.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/run_results.h"
 #include "tls/join_token.h"
 
 namespace drover::server {
@@ -181,7 +181,8 @@ void release_ended_csi_claims(StateWriter& w, const std::string& node_id) {
 // be outdated.
 void note_abandoned_volumes(StateWriter& w, const model::NodeInventory& inventory) {
     const auto& state = w.state();
-    if (!stores_results(state) || state.last_restore->lost_before() != state.restored) return;
+    if (!has(state, Feature::UniqueVolumeClaims) || state.last_restore->lost_before() != state.restored)
+        return;
     for (const auto& record : state.node_allocs(inventory.node_id())) {
         const auto& lost = record->brief;
         const auto is_sticky = [](const auto& volume) { return volume.second.sticky(); };

@@ -20,10 +20,6 @@ constexpr size_t kRecordedProgressBytesMax = 32 << 10;
 
 using IndexList = google::protobuf::RepeatedField<int64_t>;
 
-bool stores_runs(const State& state) {
-    return state::feature_level(state) >= kRunsLevel;
-}
-
 // Adds `indexes` to a sorted list, or removes them from it.
 void edit_index_list(IndexList& list, const IndexList& indexes, bool add) {
     std::set<int64_t> all(list.begin(), list.end());
@@ -127,7 +123,7 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
     const auto run = run_of(w.state(), *before, w.summary(id));
     auto controls = w.summary(id)->controls();
     auto retried = retried_indexes(*before, run, command);
-    const bool skipped = run.status() == model::kRunSkipped && stores_results(w.state());
+    const bool skipped = run.status() == model::kRunSkipped && has(w.state(), Feature::RunResults);
     if (before->stop() || skipped)  // its other indexes must not start either
         for (const auto& [group, indexes] : unsuccessful_indexes(run))
             edit_index_list(*(*controls.mutable_groups())[group].mutable_cancelled(), indexes, true);
@@ -152,7 +148,7 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
         if (model::runs_on_every_node(job->type()) || !is_of_run(*before, nullptr, *record) ||
             retried[std::string(record->alloc.task_group())].contains(model::alloc_index(record->brief.name)))
             continue;
-        if (!stores_results(w.state()))
+        if (!has(w.state(), Feature::RunResults))
             legacy_move_to_version(w, *record, job);
         else if (!record->brief.terminal())
             assign_version(w, *record, job);
@@ -225,7 +221,7 @@ void StateWriter::reopen_run(const JobId& id, bool continues) {
 }
 
 void StateWriter::refresh_outcome(const JobId& id) {
-    const auto job = stores_runs(s_) ? s_.job(id.first, id.second) : nullptr;
+    const auto job = has(s_, Feature::Runs) ? s_.job(id.first, id.second) : nullptr;
     const auto* known = job && is_run(*job) ? summary(id) : nullptr;
     if (!known) return;
     if (!known->outcome().empty()) {
@@ -239,7 +235,7 @@ void StateWriter::refresh_outcome(const JobId& id) {
     }
     if (!has_ended(s_, *job)) return;
     auto run = run_of(s_, *job, known);
-    stores_results(s_) ? put_outcome(id, run.status()) : edit_summary(id).set_outcome(run.status());
+    has(s_, Feature::RunResults) ? put_outcome(id, run.status()) : edit_summary(id).set_outcome(run.status());
     put_run_record(std::move(run));
 }
 
@@ -248,7 +244,7 @@ void continue_run(StateWriter& w, const model::Job& before) {
     const auto job = w.state().job(id.first, id.second);
     const bool move_all = only_concurrency_differs(before, *job);
     std::set<std::string_view> continued;
-    if (stores_runs(w.state()) && model::runs_to_completion(job->type()) && !job->stop()) {
+    if (has(w.state(), Feature::Runs) && model::runs_to_completion(job->type()) && !job->stop()) {
         const auto* summary = w.summary(id);
         // A job that was stopped after it had ended starts from the beginning.
         const bool resumable =
@@ -271,9 +267,9 @@ void continue_run(StateWriter& w, const model::Job& before) {
                                                      &model::TaskGroup::count, &model::TaskGroup::count);
         const bool adds_work =
             before.stop() || summary->outcome() == model::kRunSkipped || !(same_indexes || move_all);
-        if (adds_work || !stores_results(w.state())) w.reopen_run(id, !continued.empty());
+        if (adds_work || !has(w.state(), Feature::RunResults)) w.reopen_run(id, !continued.empty());
     }
-    const bool legacy = !stores_results(w.state());
+    const bool legacy = !has(w.state(), Feature::RunResults);
     if (!legacy && !move_all && is_run(*job)) update_results(w, before, *job, continued);
     if (!move_all && (!legacy || continued.empty())) return;
     for (const auto& record : w.state().job_allocs(id.first, id.second)) {
@@ -287,7 +283,7 @@ void continue_run(StateWriter& w, const model::Job& before) {
 
 void record_purged_run(StateWriter& w, const model::Job& job) {
     const auto* summary = w.summary({job.namespace_(), job.id()});
-    if (stores_runs(w.state()) && is_run(job) && summary && summary->outcome().empty())
+    if (has(w.state(), Feature::Runs) && is_run(job) && summary && summary->outcome().empty())
         w.put_run_record(run_of(w.state(), job, summary, {.purged = !has_ended(w.state(), job)}));
 }
 

@@ -5,21 +5,16 @@
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
 
 constexpr size_t kVolumesPerNodeMax = 1000;
 
-// Returns true while the log must be applied exactly as servers of the base feature level apply it.
-bool at_base_level(StateWriter& w) {
-    return state::feature_level(w.state()) == model::kBaseFeatureLevel;
-}
-
 // Wakes blocking queries on the volume's node, whose API representation lists its ready volumes.
 void touch_node_of(StateWriter& w, const model::HostVolume& volume) {
-    if (const auto node = w.state().node(volume.node_id()); node && !at_base_level(w)) w.put_node(*node);
+    if (const auto node = w.state().node(volume.node_id()); node && has(w.state(), Feature::VolumeLifecycle))
+        w.put_node(*node);
 }
 
 void remove_volume(StateWriter& w, const model::HostVolume& volume) {
@@ -30,7 +25,7 @@ void remove_volume(StateWriter& w, const model::HostVolume& volume) {
 // Returns the allocations that prevent the volume's deletion. Those that are stopping only delay it.
 std::vector<AllocPtr> blocking_allocs(StateWriter& w, const model::HostVolume& volume) {
     auto users = w.state().volume_allocs(volume);
-    if (at_base_level(w)) return users;
+    if (!has(w.state(), Feature::VolumeLifecycle)) return users;
     std::erase_if(users, [&](const AllocPtr& user) {
         const auto job = w.state().job(user->brief.ns, user->brief.job_id);
         return user->brief.server_terminal || !job || job->stop();
@@ -142,7 +137,7 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
     for (const auto& [block, given] : in_key_order(alloc.volumes())) {
         const auto found = given.sticky() ? w.state().volumes.get(given.id()) : nullptr;
         if (!found) continue;
-        const bool unique = stores_results(w.state());
+        const bool unique = has(w.state(), Feature::UniqueVolumeClaims);
         const uint64_t used_at = unique ? alloc.create_index() : w.index();
         if (unique && (found->node_id() != alloc.node_id() || found->namespace_() != alloc.namespace_() ||
                        !supersede_claims(w, *found, alloc.job_id(), alloc.name(), used_at)))
@@ -153,7 +148,7 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
             return one.job_id() == alloc.job_id() && one.alloc_name() == alloc.name();
         });
         if (held != claims.end()) {
-            if (at_base_level(w)) continue;
+            if (!has(w.state(), Feature::VolumeLifecycle)) continue;
             held->set_alloc_id(alloc.id());
             held->set_modify_index(used_at);
             put_volume(w, std::move(volume));
@@ -178,7 +173,7 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
 }
 
 void release_volumes(StateWriter& w, const AllocRecord& finished) {
-    if (at_base_level(w)) return;
+    if (!has(w.state(), Feature::VolumeLifecycle)) return;
     for (const auto& volume : w.state().volumes.in(Volumes::ByNode, finished.brief.node_id)) {
         if (volume->state() != model::kVolumeDeleted) continue;
         const auto& used = finished.alloc->volumes();
@@ -221,7 +216,7 @@ void merge_volumes(StateWriter& w, const model::NodeInventory& inventory, uint64
 }
 
 void carry_over_claims(StateWriter& w, const State& previous) {
-    if (!stores_results(w.state())) return;
+    if (!has(w.state(), Feature::UniqueVolumeClaims)) return;
     previous.volumes.each([&](std::string_view id, const RowPtr<Volumes>& later) {
         for (const auto& claim : later->claims()) {
             const auto found = w.state().volumes.get(id);
@@ -241,7 +236,7 @@ void carry_over_claims(StateWriter& w, const State& previous) {
 
 void collect_node_volumes(StateWriter& w, const std::string& node_id) {
     const auto node = w.state().node(node_id);
-    if (!node || !node->gc_volumes_on_node_gc() || at_base_level(w)) return;
+    if (!node || !node->gc_volumes_on_node_gc() || !has(w.state(), Feature::VolumeLifecycle)) return;
     for (const auto& volume : w.state().volumes.in(Volumes::ByNode, node_id)) w.remove<Volumes>(volume->id());
 }
 

@@ -35,7 +35,7 @@ void StateWriter::resolve_dependencies() {
         if (ended && ended->status() != model::kJobStatusDead) continue;
         const auto dependents = dependents_of(s_, id);
         if (dependents.empty()) continue;
-        // Below kRunsLevel, job_outcome() does not see the summaries that this command has changed.
+        // Below Feature::Runs, job_outcome() does not see the summaries that this command has changed.
         const bool skipped = model::dependencies_status(summary(id)) == model::kDependencyUnsatisfiable;
         const auto outcome = skipped ? model::kOutcomeSkipped : job_outcome(s_, id, summary(id));
         if (outcome.empty()) continue;

@@ -10,7 +10,6 @@
 namespace drover::server {
 namespace {
 
-constexpr uint32_t kAccountingLevel = 2, kUsageRewindLevel = 3;
 constexpr double kAssumedCoreMhz = 1000;      // for a node that reports no core count
 constexpr double kChargedUnitsMax = 100'000;  // per allocation, so that sums cannot overflow
 
@@ -45,7 +44,7 @@ std::shared_ptr<cmd::UsageAccount> settled_copy(const State& state, const std::s
     if (const auto stored = state.usage_accounts.get(job_key(ns, job))) *account = *stored;
     account->set_namespace_(ns);
     account->set_job_id(job);
-    if (state::feature_level(state) >= kUsageRewindLevel)
+    if (has(state, Feature::UsageRewind))
         settle_reversibly(*account, now);
     else
         settle_account(*account, now);
@@ -71,7 +70,7 @@ void remove_longest_idle_account(StateWriter& writer, const std::string& ns) {
 void Ledger::note(const State& state, const AllocRecord* before, AllocRecord* after,
                   const model::Allocation* parsed) {
     const bool was_charged = before && before->rate.millicores > 0;
-    if (after && holds_resources(*after) && state::feature_level(state) >= kAccountingLevel) {
+    if (after && holds_resources(*after) && has(state, Feature::Accounting)) {
         if (was_charged) {
             after->rate = before->rate;
             if (charged_job(*before) == charged_job(*after)) return;
@@ -121,7 +120,7 @@ void Ledger::commit(StateWriter& writer) {
 
 void start_accounting(StateWriter& writer) {
     auto& state = writer.state();
-    if (state::feature_level(state) < kAccountingLevel) return;
+    if (!has(state, Feature::Accounting)) return;
     Ledger ledger;
     Rows<Allocs>(state.allocs).each([&](std::string_view, const AllocPtr& record) {
         if (!holds_resources(*record) || record->rate.millicores > 0) return;
@@ -135,9 +134,9 @@ void start_accounting(StateWriter& writer) {
 
 bool has_future_usage(const State& state, int64_t now_ns) {
     const auto totals = state.usage_accounts.in(UsageAccounts::ByActivity, UsageAccounts::kTotals);
-    return state::feature_level(state) >= kUsageRewindLevel &&
-           std::ranges::any_of(totals,
-                               [&](const auto& total) { return is_far_ahead(*total, now_ns / kSecond); });
+    return has(state, Feature::UsageRewind) && std::ranges::any_of(totals, [&](const auto& total) {
+               return is_far_ahead(*total, now_ns / kSecond);
+           });
 }
 
 void rewind_usage(StateWriter& writer) {

@@ -39,8 +39,8 @@ void legacy_continue_array(StateWriter& w, const model::Job& before, const Alloc
 }
 
 JobPtr legacy_version_to_finish_in(const State& state, const AllocRecord& record) {
-    if (record.job->type() != model::kJobTypeBatch || record.brief.terminal() ||
-        state::feature_level(state) != kRunsLevel)
+    if (record.job->type() != model::kJobTypeBatch || record.brief.terminal() || !has(state, Feature::Runs) ||
+        has(state, Feature::RunResults))
         return record.job;
     const auto job = state.job(record.brief.ns, record.brief.job_id);
     const bool continues = job && job->create_index() == record.job->create_index() &&
@@ -50,7 +50,7 @@ JobPtr legacy_version_to_finish_in(const State& state, const AllocRecord& record
 }
 
 bool legacy_finished_before_moving(const State& state, const AllocRecord& record) {
-    return !stores_results(state) && !record.brief.server_terminal &&
+    return !has(state, Feature::RunResults) && !record.brief.server_terminal &&
            record.brief.client_status == model::kAllocClientComplete &&
            record.alloc->desired_transition().migrate();
 }

@@ -3,12 +3,13 @@
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/state/attempts.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
 
 void StateWriter::put_results(const JobId& id, const RunResults& results) {
-    if (!stores_results(s_)) return;
+    if (!has(s_, Feature::RunResults)) return;
     *edit_summary(id).mutable_progress() = results.progress();
     stale_.insert(id);
 }
@@ -81,7 +82,7 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
 // Summaries keep their ModifyIndex, because nothing has happened to their jobs.
 void migrate_runs(StateWriter& w) {
     const auto& state = w.state();
-    if (!stores_results(state)) return;
+    if (!has(state, Feature::RunResults)) return;
     state.jobs.each([&](std::string_view key, const JobPtr& job) {
         const auto summary = state.summaries.get(key);
         if (!is_run(*job) || !summary || summary->has_progress()) return;

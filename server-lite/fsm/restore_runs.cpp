@@ -4,6 +4,7 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -158,7 +159,7 @@ void carry_over_run(StateWriter& w, const State& previous, const model::Job& job
 }  // namespace
 
 void carry_over_runs(StateWriter& w, const State& previous) {
-    if (!stores_results(w.state())) return;
+    if (!has(w.state(), Feature::RunResults)) return;
     w.record_results();
     const State saved = w.state();
     w.state().runs = previous.runs;

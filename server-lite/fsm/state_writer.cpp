@@ -82,7 +82,7 @@ void StateWriter::put_job(model::Job job, uint32_t versions_kept) {
 
     if (has_status_by_itself(job)) job.set_status(job_status(job));  // or finish() would write it once more
     const auto existing = s_.job(id.first, id.second);
-    if (!existing && is_run(job) && stores_results(s_)) attempts_[id];  // creates its results
+    if (!existing && is_run(job) && has(s_, Feature::RunResults)) attempts_[id];  // creates its results
     if (existing && existing->private_environment().id() != job.private_environment().id())
         remove_private_environment(*existing);
     count_child(job, existing ? existing->status() : "", job.status());
@@ -212,7 +212,7 @@ std::string StateWriter::job_status(const model::Job& job) const {
         return std::string(stopped ? model::kJobStatusDead : model::kJobStatusRunning);
     bool any = false, live = false, stopping = false;
     s_.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
-        any = any || !stores_results(s_) || !is_leftover(*record, job);
+        any = any || !has(s_, Feature::Handover) || !is_leftover(*record, job);
         live = !record->brief.terminal();
         stopping = stopping || !record->brief.client_terminal;
         return !live;
@@ -234,7 +234,7 @@ std::string StateWriter::job_status(const model::Job& job) const {
     if (!stopped && has_held_work(summary({job.namespace_(), job.id()})))
         return std::string(model::kJobStatusPending);
     // An array's next indexes wait for the slots of those that are stopping.
-    if (!stopped && stopping && stores_results(s_) &&
+    if (!stopped && stopping && has(s_, Feature::ArrayBackpressure) &&
         std::ranges::any_of(job.task_groups(), &model::TaskGroup::has_max_concurrent))
         return std::string(model::kJobStatusPending);
     if (stopped || any) return std::string(model::kJobStatusDead);
@@ -358,7 +358,7 @@ void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool han
     const JobId of(brief.ns, brief.job_id);
     count_summary(before.get(), *record, of);
     count_deployment(before.get(), *record);
-    if (record->job && model::runs_to_completion(record->job->type()) && stores_results(s_)) {
+    if (record->job && model::runs_to_completion(record->job->type()) && has(s_, Feature::RunResults)) {
         if (!before) attempts_[of].placed.push_back(record);
         if (brief.client_terminal || (before && before->job != record->job))
             attempts_[of].changed.push_back(record);
@@ -457,9 +457,8 @@ void StateWriter::put_node(model::Node node) {
 
 void StateWriter::remove_node(const std::string& id) {
     remove_services(ServiceRegistrations::ByNode, id);
-    constexpr uint32_t kVolumeGcLevel = 2;
     if (const auto node = s_.node(id);
-        node && node->gc_volumes_on_node_gc() && state::feature_level(s_) >= kVolumeGcLevel)
+        node && node->gc_volumes_on_node_gc() && has(s_, Feature::VolumeLifecycle))
         for (const auto& volume : s_.volumes.in(Volumes::ByNode, id)) remove<Volumes>(volume->id());
     remove<Nodes>(id);
 }

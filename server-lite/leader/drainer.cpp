@@ -12,7 +12,6 @@
 #include "server-lite/state/drains.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
@@ -103,8 +102,7 @@ void Drainer::look(const std::string& node_id) {
     drain.mutable_event()->set_subsystem("Drain");
     drain.mutable_event()->set_timestamp(replica_.runtime.unix_now());
     if (late) (*drain.mutable_event()->mutable_details())["deadline_reached"] = "true";
-    constexpr uint32_t kOverdueLevel = 3;
-    const bool may_hurry = end > 0 && state::feature_level(*state) >= kOverdueLevel;
+    const bool may_hurry = end > 0 && has(*state, Feature::UrgentStop);
     for (const auto& record : state->node_allocs(node_id)) {  // system jobs after all others
         if (drains_last(*record) && strategy.ignore_system_jobs()) continue;
         if (stays_on_node(*record->alloc)) drain.add_migrate(record->alloc->id());
@@ -136,7 +134,7 @@ bool Drainer::move_some(const std::string& node_id) {
     cmd::Command command;
     auto& move = *command.mutable_alloc_transition();
     std::set<JobId> jobs;
-    if (stores_results(*state)) move.set_decided_at(state->index);
+    if (has(*state, Feature::StopBudget)) move.set_decided_at(state->index);
     for (const auto& record :
          (drains ? next_to_drain : next_to_evacuate)(*state, *node, replica_.runtime.unix_now())) {
         const auto& alloc = *record->alloc;

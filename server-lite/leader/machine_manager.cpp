@@ -24,7 +24,7 @@ constexpr int64_t kFirstProbesNs = 3 * kSecond;  // until a new leader has heard
 constexpr int64_t kRemovalProbeTimeoutNs = 3 * kSecond;
 
 bool records_removals(const State& current) {
-    return state::feature_level(current) >= kMachineIdentityLevel;
+    return has(current, Feature::MachineIdentity);
 }
 
 bool runs_on_machine(const State& state, const model::AgentMember& member, const cluster::Machine& machine) {
@@ -112,7 +112,7 @@ void MachineManager::remove(const cluster::Machine& machine, const std::string& 
     if (auto safe = check_remaining_servers(server_id); !safe) return done(std::move(safe).error());
     if (member && !records_removals(*state)) {
         if (member->status() != "failed" && member->status() != "left")
-            return done(upgrades_.refusal(kMachineIdentityLevel, "removing a running server"));
+            return done(upgrades_.refusal(level_of(Feature::MachineIdentity), "removing a running server"));
         if (auto* pool = membership_.gossip()) (void)pool->force_leave(member->name(), true);
     }
     if (server_id == replica_.log().standing().id)

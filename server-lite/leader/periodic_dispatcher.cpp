@@ -17,7 +17,6 @@ namespace {
 
 // Caps timer delays, because the wall clock can jump.
 constexpr int64_t kLaunchTimerMaxNs = kMinute;
-constexpr uint32_t kLaunchRefusalLevel = 3;
 
 // Returns the time from which to compute the next launch. If the last launch lies in the future, the schedule
 // resumes from `steady_since`, but does not repeat that launch.
@@ -95,8 +94,7 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
         auto admitted = admission::recheck_namespace(*state, *job);
         if (auto fits = replica_.check(command); !fits && fits.error().code() == Code::ResourceExhausted)
             admitted = std::move(fits);
-        if (!admitted && state::feature_level(*state) >= kLaunchRefusalLevel)
-            launch.set_refusal(admitted.error().message());
+        if (!admitted && has(*state, Feature::LaunchHistory)) launch.set_refusal(admitted.error().message());
     }
     term_.propose_with_retry(std::move(command), "launch a periodic job", [this, id] { reconcile(id); });
 }

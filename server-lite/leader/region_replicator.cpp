@@ -45,7 +45,7 @@ void copy_table(const State& state, const RowList<T>& wanted, RowList<T>& change
 // Keeps a pool while this region uses it, even if the authoritative region does not have it.
 void copy_node_pools(const State& state, const cluster::ReplicationResponse& response,
                      std::vector<cmd::Command>& out) {
-    if (state::feature_level(state) < kNodePoolsLevel) return;
+    if (!has(state, Feature::NodePools)) return;
     RowList<NodePools> changed;
     KeyList removed;
     copy_table<NodePools>(state, response.node_pools(), changed, removed);

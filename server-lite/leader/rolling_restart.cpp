@@ -7,7 +7,6 @@
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/job_health.h"
-#include "server-lite/state/run_results.h"
 #include "server-lite/state/serving.h"
 #include "server-lite/state/stop_budget.h"
 
@@ -51,7 +50,7 @@ bool awaits_restart_report(const AllocRecord& record, const model::TaskGroup& gr
 
 // Older servers cannot store which allocations a template change has restarted.
 bool records_restarts(const State& of) {
-    return state::feature_level(of) >= 3;
+    return has(of, Feature::TemplateRestarts);
 }
 
 std::string restart_group_key(const JobId& job, const std::string& group) {
@@ -217,7 +216,7 @@ void RollingRestart::take(const std::string& alloc_id, Cause cause, const Done& 
     cmd::Command command;
     auto& desired = (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
     if (decision.restart_time != 0) desired.set_template_restart_time(decision.restart_time);
-    if (stores_results(*state)) command.mutable_alloc_transition()->set_decided_at(state->index);
+    if (has(*state, Feature::StopBudget)) command.mutable_alloc_transition()->set_decided_at(state->index);
     const int64_t settle = spec ? settle_time(*spec) : 0;
     term_.propose(std::move(command), [this, group, alloc_id, settle, restarts = count_restarts(alloc),
                                        done](const Result<uint64_t>& index) {

@@ -101,7 +101,7 @@ void UpgradeWatcher::update() {
     cmd::Command command;
     auto& next = *command.mutable_feature_level();
     next.set_level(level);
-    if (level >= kLogIdLevel)
+    if (has(level, Feature::LogId))
         next.set_log_id(log_id(*current).empty() ? replica_.runtime.new_uuid() : log_id(*current));
     if (stores_server_list(replica_)) next.mutable_servers()->Add(known.begin(), known.end());
     if (current->features && current->features->SerializeAsString() == next.SerializeAsString())

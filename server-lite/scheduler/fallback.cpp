@@ -36,7 +36,7 @@ bool Fallback::is_good(const AllocRecord& record) const {
 }
 
 Fallback::VersionByGroup Fallback::find_good_versions() const {
-    if (state::feature_level(state_) < kFallbackFeatureLevel) return {};
+    if (!has(state_, Feature::VersionFallback)) return {};
     VersionByGroup proven, healthy;
     const auto offer = [&](VersionByGroup& to, const std::string& group, const JobPtr& version) {
         if (!is_earlier(*version) || version->create_index() != job_->create_index() || version->stop() ||

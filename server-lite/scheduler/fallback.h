@@ -13,7 +13,6 @@ namespace drover::server {
 struct PlaceWish;
 
 // Below this level, a plan can name only the current version and that of the allocation being replaced.
-inline constexpr uint32_t kFallbackFeatureLevel = 3;
 
 class Fallback {
  public:

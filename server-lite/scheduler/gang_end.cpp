@@ -14,8 +14,6 @@
 namespace drover::server::detail {
 namespace {
 
-constexpr uint32_t kGangDeadlineLevel = 3;
-
 bool is_in_gang(const model::Job& job, std::string_view group, std::string_view gang) {
     const auto* found = model::find_group(job, group);
     return found && found->gang() == gang;
@@ -95,8 +93,7 @@ bool is_former_gang_member(const model::Job& job, const AllocRecord& record) {
 }
 
 void set_gang_deadlines(Work& work) {
-    if (work.job->type() != model::kJobTypeBatch || state::feature_level(work.state) < kGangDeadlineLevel)
-        return;
+    if (work.job->type() != model::kJobTypeBatch || !has(work.state, Feature::GangDeadline)) return;
     std::map<std::string, int64_t> deadlines;  // by gang
     for (auto* allocs : {work.out.plan.mutable_placements(), work.out.plan.mutable_updates()})
         for (auto& alloc : *allocs) {

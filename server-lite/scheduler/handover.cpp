@@ -8,8 +8,8 @@
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/attempts.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 namespace {
@@ -195,7 +195,7 @@ bool awaits_resumption(const State& state, const AllocPtr& record) {
 }
 
 void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan) {
-    if (plan.placements().empty() || !stores_results(state)) return;
+    if (plan.placements().empty() || !has(state, Feature::Handover)) return;
     std::set<std::string_view> planned;
     for (const auto& stop : plan.stops()) planned.insert(stop.alloc_id());
     const bool per_node = model::runs_on_every_node(state.job(plan.namespace_(), plan.job_id())->type());

@@ -12,7 +12,6 @@
 namespace drover::server {
 namespace {
 
-constexpr uint32_t kPrefetchFeatureLevel = 2;
 constexpr int64_t kPrefetchTimeout = 15 * kMinute;  // for groups without a deployment
 // Holding one update can displace others. After this many passes, all updates are held.
 constexpr int kPrefetchPassesMax = 3;
@@ -29,7 +28,7 @@ int64_t prefetch_deadline(const model::TaskGroup& group, int64_t now) {
 
 PrefetchGate::PrefetchGate(const State& state, const model::Evaluation& eval, int64_t now)
     : state_(state), now_(now) {
-    if (!eval.annotate_plan() && state::feature_level(state) >= kPrefetchFeatureLevel)
+    if (!eval.annotate_plan() && has(state, Feature::Prefetch))
         job_ = state.job(eval.namespace_(), eval.job_id());
 }
 

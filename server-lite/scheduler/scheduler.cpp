@@ -17,7 +17,7 @@
 #include "server-lite/scheduler/shortage.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/run_results.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 
@@ -77,7 +77,7 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     if (const auto level = isolation_of(work.state, alloc.namespace_()); level != Isolation::Privileged)
         alloc.set_isolation(std::string(isolation_name(level)));
     if (const auto* ns = work.state.namespaces.find(alloc.namespace_());
-        ns && (*ns)->has_runs() && stores_results(work.state))
+        ns && (*ns)->has_runs() && has(work.state, Feature::MappedUsers))
         for (auto& user : model::mapped_users(**ns, group)) alloc.add_mapped_users(std::move(user));
     *alloc.mutable_allocated_resources() = std::move(option.resources);
     *alloc.mutable_metrics() = std::move(metric);

@@ -42,7 +42,7 @@ void VersionPlacers::record(const PlaceWish& wish, const std::string& alloc_id) 
     if (!wish.earlier) return;
     recorded_.insert(alloc_id);
     auto& plan = work_.out.plan;
-    if (state::feature_level(work_.state) < kFallbackFeatureLevel)
+    if (!has(work_.state, Feature::VersionFallback))
         plan.add_as_before(alloc_id);
     else
         (*plan.mutable_earlier_versions())[alloc_id] = wish.earlier->job_modify_index();

@@ -5,7 +5,7 @@
 #include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/state/run_results.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -64,7 +64,7 @@ bool is_irreplaceable(const AllocRecord& record) {
 }
 
 bool may_be_stopping(const State& state, const AllocRecord& record) {
-    if (record.brief.client_status != model::kAllocClientLost || !stores_results(state)) return false;
+    if (record.brief.client_status != model::kAllocClientLost || !has(state, Feature::Handover)) return false;
     const auto* group = record.job ? model::find_group(*record.job, record.alloc.task_group()) : nullptr;
     return group && group->disconnect().stop_on_client_after() > 0;
 }

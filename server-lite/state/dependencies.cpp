@@ -22,8 +22,8 @@ bool only_launches_children(const model::Job& job) {
     return model::is_periodic(job) || model::is_parameterized(job);
 }
 
-// Whether the current version of a dead job did all its work, as decided below kRunsLevel. Allocations that
-// were replaced do not count.
+// Whether the current version of a dead job did all its work, as decided below Feature::Runs. Allocations
+// that were replaced do not count.
 bool completed_all_work(const model::Job& job, const std::vector<AllocPtr>& allocs) {
     const bool per_node = model::runs_on_every_node(job.type());
     std::map<std::pair<std::string_view, std::string_view>, AllocPtr> latest;  // by name and node
@@ -224,7 +224,7 @@ std::string_view job_outcome(const State& state, const JobId& id, const model::J
     // A stopped job is already dead while its tasks shut down.
     if (!std::ranges::all_of(allocs, [](const AllocPtr& record) { return record->brief.client_terminal; }))
         return {};
-    if (job && is_run(*job) && state::feature_level(state) >= kRunsLevel) {
+    if (job && is_run(*job) && has(state, Feature::Runs)) {
         const auto outcome = summary && !summary->outcome().empty() ? summary->outcome()
                                                                     : run_of(state, *job, summary).status();
         return dependency_outcome(outcome);

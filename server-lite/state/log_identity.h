@@ -11,11 +11,10 @@ namespace drover::server {
 
 struct State;
 
-inline constexpr uint32_t kLogIdLevel = 4;
 inline constexpr const char* kLogIdFile =
     "server/log-id";  // a copy in the data directory, for `cluster join`
 
-// Empty until the cluster has reached kLogIdLevel, and on a server that has not received the log yet.
+// Empty until the cluster has reached Feature::LogId, and on a server that has not received the log yet.
 const std::string& log_id(const State& state);
 
 // Returns an opaque value that clients store, and present with every call.

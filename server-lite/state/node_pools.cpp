@@ -37,7 +37,7 @@ Rows<NodePools> all_node_pools(const State& state) {
     auto pools = state.node_pools;
     pools.put(built_in_pool(model::kNodePoolAll, "Node pool with all nodes in the cluster."));
     pools.put(built_in_pool(model::kNodePoolDefault, "Default node pool."));
-    if (state::feature_level(state) >= kNodePoolsLevel) return pools;
+    if (has(state, Feature::NodePools)) return pools;
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         if (pools.get(node->node_pool())) return;
         pools.put(
@@ -47,7 +47,7 @@ Rows<NodePools> all_node_pools(const State& state) {
 }
 
 uint64_t node_pools_index(const State& state) {
-    return state.table(state::feature_level(state) >= kNodePoolsLevel ? TableId::NodePools : TableId::Nodes);
+    return state.table(has(state, Feature::NodePools) ? TableId::NodePools : TableId::Nodes);
 }
 
 std::set<std::string> node_pools_in_use(const State& state) {

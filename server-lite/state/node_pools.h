@@ -2,14 +2,13 @@
 // Looks up node pools and their scheduler settings. Pure.
 //
 // The built-in pools are never stored. Any other pool is stored when an operator applies it or when its first
-// node registers. Below kNodePoolsLevel nothing is stored, and a pool exists while a node is in it.
+// node registers. Below Feature::NodePools nothing is stored, and a pool exists while a node is in it.
 #pragma once
 #include "base/clock.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
-inline constexpr uint32_t kNodePoolsLevel = 2;
 inline constexpr int64_t kDefaultNodeIdentityTtl = 24 * kHour;
 
 bool is_built_in_pool(std::string_view name);

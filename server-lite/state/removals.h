@@ -7,7 +7,6 @@
 namespace drover::server {
 
 // From this feature level on, certificates name their machine and removals are recorded.
-inline constexpr uint32_t kMachineIdentityLevel = 3;
 
 // Returns true if the certificates with this machine name (tls/machine_name.h) are revoked, in this region or
 // a federated one.

@@ -12,7 +12,7 @@
 namespace drover::server {
 
 bool can_reconcile(const State& state) {
-    return state::feature_level(state) >= kRestoreProtocolLevel && !state.on_hold();
+    return has(state, Feature::RestoreProtocol) && !state.on_hold();
 }
 
 bool rollback_pending(const State& state, int64_t rolled_back_at, int64_t now) {
@@ -35,7 +35,8 @@ size_t count_missing_nodes(const State& state) {
 bool owes_inventory(const State& state, const model::Node& node) {
     if (!state.last_restore || node.restore().reported_index() == state.restored) return false;
     const auto level = node.attributes().find("drover.feature_level");
-    return level != node.attributes().end() && parse_uint(level->second).value_or(0) >= kRestoreProtocolLevel;
+    return level != node.attributes().end() &&
+           has(parse_uint(level->second).value_or(0), Feature::RestoreProtocol);
 }
 
 bool awaits_services(const State& state, std::string_view node_id) {

@@ -5,7 +5,6 @@
 
 namespace drover::server {
 
-inline constexpr uint32_t kRestoreProtocolLevel = 3;
 inline constexpr std::string_view kTriggerRestore = "snapshot-restore";
 // The shortage that an evaluation reports for placements that wait for missing nodes.
 inline constexpr std::string_view kRestoreShortage = "snapshot restore";

@@ -82,11 +82,6 @@ const AllocRecord* last_attempt(const model::Job& job, std::span<const AllocPtr>
 
 }  // namespace
 
-bool stores_results(const State& state) {
-    constexpr uint32_t kResultsLevel = 4;
-    return state::feature_level(state) >= kResultsLevel;
-}
-
 bool is_of_run(const model::Job& job, const model::JobSummary* summary, const AllocRecord& record) {
     if (record.job->create_index() != job.create_index()) return false;
     if (!summary || !summary->has_progress())

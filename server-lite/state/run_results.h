@@ -10,9 +10,6 @@
 
 namespace drover::server {
 
-// Returns true from the feature level that stores results, stop reasons and end causes.
-bool stores_results(const State& state);
-
 // Returns true if the allocation is an attempt of the job's current run. That of a stopped job is the one
 // that was stopped. `summary` may be null.
 bool is_of_run(const model::Job& job, const model::JobSummary* summary, const AllocRecord& record);

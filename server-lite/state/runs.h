@@ -10,8 +10,6 @@
 
 namespace drover::server {
 
-inline constexpr uint32_t kRunsLevel = 3;  // the feature level from which outcomes and controls are stored
-
 // Returns true for a batch or sysbatch job that runs itself, instead of launching children.
 bool is_run(const model::Job& job);
 // Returns true if a task of the group has an `init` block.

@@ -391,7 +391,7 @@ void add_membership_problems(const State& current, const std::string& region,
                  "cluster "
                  "federate` in both regions. Error: " +
                      error);
-    if (state::feature_level(current) < kMachineIdentityLevel) return;
+    if (!has(current, Feature::MachineIdentity)) return;
     for (const auto& machine : unnamed_servers(current))
         if (std::ranges::find(peers, machine->server_id(), &raft::Peer::id) == peers.end())
             ProblemSubject(out, machine->name())

@@ -4,7 +4,7 @@
 #include "proto/cluster/dispatch.pb.h"
 #include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/common.h"
-#include "server-lite/state/run_results.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -63,7 +63,7 @@ void stop_children(Replica& replica, TokenResolver& resolver, const cluster::Sto
     const auto children = waiting_children(*state, namespace_of(request.write()), request.parent_id());
     if (children.empty())
         return done(only_index<cluster::StopChildrenResponse>(request, *state, state->index));
-    const auto stopped_by = stores_results(*state) ? admission::submitter_of(*state, **caller) : "";
+    const auto stopped_by = has(*state, Feature::StoppedBy) ? admission::submitter_of(*state, **caller) : "";
     const auto results = std::make_shared<StopResults>(children.size(), std::move(done));
     for (const auto& child : children) {
         cmd::Command command;

@@ -170,7 +170,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         notes.emplace_back(
             "this version lacks the private environment that the run was submitted with, so all its tasks "
             "start again without it");
-    if (state::feature_level(state) >= 2)
+    if (has(state, Feature::GangRecovery))
         model::set_default_gang_recovery(job, state.job(job.namespace_(), job.id()).get());
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
@@ -181,14 +181,17 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(Code::InvalidArgument, "job ID contains a null character");
     DROVER_CHECK(model::validate(job, {replica.config.job_max_priority(), replica.config.job_max_count()}));
     DROVER_CHECK(admit_schedule(replica.runtime, job));
-    if (model::is_periodic_active(job) && model::is_parameterized(job) && state::feature_level(state) < 2)
+    if (model::is_periodic_active(job) && model::is_parameterized(job) &&
+        !has(state, Feature::PeriodicDispatch))
         return make_error(
             Code::FailedPrecondition,
-            "a job that is both periodic and parameterized needs feature level 2: upgrade all servers first");
+            "a job that is both periodic and parameterized needs feature level {}: upgrade all servers first",
+            level_of(Feature::PeriodicDispatch));
     if (!job.dependencies().empty() && job.type() == model::kJobTypeService &&
-        state::feature_level(state) < 4)
+        !has(state, Feature::ServiceDependencies))
         return make_error(Code::FailedPrecondition,
-                          "a service with dependencies needs feature level 4: upgrade all servers first");
+                          "a service with dependencies needs feature level {}: upgrade all servers first",
+                          level_of(Feature::ServiceDependencies));
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));

@@ -21,7 +21,7 @@
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/write_result.h"
 #include "server-lite/leader/evaluations.h"
-#include "server-lite/state/run_results.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -178,7 +178,7 @@ void job_deregister(Replica& replica, TokenResolver& resolver, const cluster::Jo
     deregister.set_job_id(request.job_id());
     deregister.set_purge(request.purge());
     if (const auto caller = resolver.resolve(*state, request.write().auth_token());
-        caller && is_run(*job) && stores_results(*state))
+        caller && is_run(*job) && has(*state, Feature::StoppedBy))
         deregister.set_stopped_by(admission::submitter_of(*state, **caller));
     deregister.set_no_shutdown_delay(request.no_shutdown_delay());
     std::string eval_id;

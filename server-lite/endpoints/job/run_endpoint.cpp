@@ -16,6 +16,7 @@
 #include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/run_controls.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/run_results.h"
 #include "server-lite/state/runs.h"
 
@@ -340,7 +341,7 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
             ? calling_member(*state, *job, request.write().auth_token(), replica.runtime.unix_now())
             : nullptr;
     if (!own) DROVER_CHECK(authorize_control(*state, *caller, *job, request.only_own()));
-    const auto stopped_by = stores_results(*state) ? admission::submitter_of(*state, *caller) : "";
+    const auto stopped_by = has(*state, Feature::StoppedBy) ? admission::submitter_of(*state, *caller) : "";
     auto command = command_for(request.write());
     if (action->second == RunControl::CANCEL && request.indexes().empty()) {
         auto& stop = *command.mutable_job_deregister();

@@ -37,7 +37,7 @@ Result<RowPtr<ClusterCa>> require_ca(const State& state) {
 }
 
 bool names_machines(const State& current) {
-    return state::feature_level(current) >= kMachineIdentityLevel;
+    return has(current, Feature::MachineIdentity);
 }
 
 void add_live_servers(const Membership& membership,
@@ -90,7 +90,7 @@ Result<cluster::CreateJoinTokenResponse> new_join_token(const Replica& replica,
     DROVER_TRY(const auto ca, require_ca(*state));
     if (r.role() == tls::kRegionRole && !names_machines(*state))
         return make_error(Code::FailedPrecondition, "federation needs feature level {}: upgrade all servers",
-                          kMachineIdentityLevel);
+                          level_of(Feature::MachineIdentity));
     if (const auto authoritative = replica.authoritative_region();
         r.role() == tls::kRegionRole && !authoritative.empty() && authoritative != replica.region)
         return make_error(Code::FailedPrecondition,

@@ -163,10 +163,10 @@ class FederationService {
                 Code::FailedPrecondition,
                 "the authoritative region of {:?} is {:?}, not {:?}: create the token in that region",
                 replica_.region, own, authoritative);
-        if (state::feature_level(current) < kMachineIdentityLevel)
+        if (!has(current, Feature::MachineIdentity))
             return make_error(Code::FailedPrecondition,
                               "federation needs feature level {}: upgrade the servers of region {:?}",
-                              kMachineIdentityLevel, replica_.region);
+                              level_of(Feature::MachineIdentity), replica_.region);
         if (!membership_.gossip() || membership_.gossip()->primary_key().empty())
             return make_error(Code::FailedPrecondition,
                               "region {:?} has no encrypted gossip: set server.encrypt", replica_.region);

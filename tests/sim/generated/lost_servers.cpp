@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Loses the only server, restores the snapshot on a new one, and checks what must outlast that.
-#include "server-lite/state/run_results.h"
+#include "server-lite/state/feature_level.h"
 #include "tests/sim/generated/cluster.h"
 
 namespace drover::server::sim::generated {
@@ -46,8 +46,8 @@ bool User::lose_servers() {
     servers.set_refusing(0, true);
     servers.kill(0);
     EXPECT_TRUE(servers.revive(0));
-    EXPECT_TRUE(cluster_.world.run_until([&] { return servers.state() && stores_results(*servers.state()); },
-                                         kMinute));
+    EXPECT_TRUE(cluster_.world.run_until(
+        [&] { return servers.state() && has(*servers.state(), Feature::RunResults); }, kMinute));
     EXPECT_TRUE(servers.restore(*snapshot_, cluster_.world.unix_now() - snapshot_time_));
     servers.set_refusing(0, false);
 
