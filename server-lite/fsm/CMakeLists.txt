@@ -24,10 +24,11 @@ drover_server_module(
     dependencies.cpp
     fsm.cpp
     ledger.cpp
-    legacy_runs.cpp
+    legacy/run_commands.cpp
     proposal_cache.cpp
     record_results.cpp
     restore_runs.cpp
+    run_changes.cpp
     snapshot.cpp
     state_writer.cpp
 )

@@ -9,6 +9,7 @@
 #include "server-lite/fsm/apply_restore.h"
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/fsm/ledger.h"
+#include "server-lite/fsm/legacy/run_commands.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/request_limits.h"
@@ -339,7 +340,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             DROVER_CHECK(w.set_feature_level(command.feature_level()));
             migrate_node_pools(w);
             start_accounting(w);
-            migrate_runs(w);
+            legacy::migrate_runs(w);
             return {};
         case Command::kServiceUpdate:
             return service_update(w, command.service_update());
@@ -356,7 +357,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kRestore:  // fsm.cpp has put the state here, of which this is the first entry
             migrate_node_pools(w);
             start_accounting(w);
-            migrate_runs(w);
+            legacy::migrate_runs(w);
             return {};
         case Command::kNodeInventory:
             return node_inventory(w, command.node_inventory());

@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
+#include "server-lite/fsm/legacy/run_commands.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/run_results.h"
@@ -15,7 +16,7 @@ namespace {
 
 void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     const auto found = w.state().alloc(stop.alloc_id());
-    if (!found || legacy_finished_before_moving(w.state(), *found)) return;
+    if (!found || legacy::finished_before_moving(w.state(), *found)) return;
     if (found->brief.end_cause == model::END_SUCCEEDED && found->alloc->desired_transition().migrate())
         return;  // nothing is left to migrate
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
@@ -51,7 +52,7 @@ bool repeats_work(const State& state, const RunResults& results, const model::Al
     if (!model::runs_to_completion(job.type()) || model::recovers_together(job, alloc.task_group()))
         return false;
     if (const auto previous = state.alloc(alloc.previous_allocation());
-        previous && legacy_finished_before_moving(state, *previous))
+        previous && legacy::finished_before_moving(state, *previous))
         return true;
     const int64_t index = model::runs_on_every_node(job.type())
                               ? results.index_of_node(alloc.task_group(), alloc.node_id())
@@ -156,7 +157,7 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
         status.set_modify_index(found.brief.healthy == status.healthy() ? old.modify_index() : w.index());
     }
     const bool ends = model::client_terminal(update);
-    w.put_alloc(patch, ends ? legacy_version_to_finish_in(w.state(), found) : found.job, found.handed_over,
+    w.put_alloc(patch, ends ? legacy::version_to_finish_in(w.state(), found) : found.job, found.handed_over,
                 found.alloc.bytes_without(replaced));
     if (ends) release_volumes(w, found);
 }

@@ -59,17 +59,6 @@ void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job&
 void plan_prefetches(StateWriter& w, const cmd::Plan& plan);
 Status prefetch_update(StateWriter& w, const cmd::PrefetchUpdate& update);
 
-// legacy_runs.cpp
-void legacy_move_to_version(StateWriter& w, const AllocRecord& record, const JobPtr& job);
-void legacy_continue_array(StateWriter& w, const model::Job& before, const AllocRecord& record,
-                           const JobPtr& job);
-JobPtr legacy_version_to_finish_in(const State& state, const AllocRecord& record);
-bool legacy_finished_before_moving(const State& state, const AllocRecord& record);
-
-// record_results.cpp
-// Stores the results and records of the runs that an older feature level has left without.
-void migrate_runs(StateWriter& w);
-
 // restore_runs.cpp
 // Keeps the results and run records of the state before a restore, which continues the snapshot's history.
 void carry_over_runs(StateWriter& w, const State& previous);

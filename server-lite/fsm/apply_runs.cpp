@@ -7,7 +7,8 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
-#include "server-lite/state/attempts.h"
+#include "server-lite/fsm/legacy/run_commands.h"
+#include "server-lite/fsm/run_changes.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/runs.h"
 
@@ -17,36 +18,6 @@ namespace {
 constexpr uint64_t kRunRecordsMax = 10'000;  // per namespace
 constexpr int kRecordedRangesMax = 256;
 constexpr size_t kRecordedProgressBytesMax = 32 << 10;
-
-using IndexList = google::protobuf::RepeatedField<int64_t>;
-
-// Adds `indexes` to a sorted list, or removes them from it.
-void edit_index_list(IndexList& list, const IndexList& indexes, bool add) {
-    std::set<int64_t> all(list.begin(), list.end());
-    for (const int64_t index : indexes)
-        if (add)
-            all.insert(index);
-        else
-            all.erase(index);
-    list.Assign(all.begin(), all.end());
-}
-
-std::map<std::string, IndexList> unsuccessful_indexes(const model::Run& run) {
-    std::map<std::string, IndexList> indexes;  // by group
-    for (const auto& range : run.indexes())
-        for (int64_t index = range.first(); range.status() != model::kRunSucceeded && index <= range.last();
-             ++index)
-            indexes[range.group()].Add(index);
-    return indexes;
-}
-
-// Assigns an allocation to a version that changes nothing for it, without notifying its client.
-void assign_version(StateWriter& w, const AllocRecord& record, const JobPtr& job) {
-    model::Allocation patch;
-    patch.set_modify_index(w.index());
-    w.put_alloc(patch, job, record.handed_over,
-                record.alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
-}
 
 // Forgets the results that an update invalidates. `continued` are the groups that do not start afresh.
 void update_results(StateWriter& w, const model::Job& before, const model::Job& job,
@@ -75,37 +46,6 @@ void update_results(StateWriter& w, const model::Job& before, const model::Job& 
     w.put_results(id, results);
 }
 
-bool only_concurrency_differs(const model::Job& before, const model::Job& after) {
-    const auto limit = &model::TaskGroup::max_concurrent;
-    if (std::ranges::equal(before.task_groups(), after.task_groups(), {}, limit, limit)) return false;
-    const auto unlimited = [](model::Job of) {
-        for (auto& group : *of.mutable_task_groups()) group.clear_max_concurrent();
-        return of;
-    };
-    return !model::spec_changed(unlimited(before), unlimited(after));
-}
-
-// Returns the indexes that a retry runs again, by group.
-std::map<std::string, std::set<int64_t>> retried_indexes(const model::Job& job, const model::Run& run,
-                                                         const cmd::RunControl& command) {
-    const std::set<int64_t> named(command.indexes().begin(), command.indexes().end());
-    std::map<std::string, std::set<int64_t>> retried;
-    std::set<std::string_view> gangs;
-    for (const auto& range : run.indexes()) {
-        if (!model::is_outcome(range.status())) continue;
-        for (int64_t index = range.first(); index <= range.last(); ++index)
-            if (named.empty() ? command.all() || range.status() != model::kRunSucceeded
-                              : range.group() == command.group() && named.contains(index))
-                retried[range.group()].insert(index);
-    }
-    for (const auto& group : job.task_groups())
-        if (!group.gang().empty() && retried.contains(group.name())) gangs.insert(group.gang());
-    for (const auto& group : job.task_groups())
-        for (int64_t index = 0; gangs.contains(group.gang()) && index < group.count(); ++index)
-            retried[group.name()].insert(index);
-    return retried;
-}
-
 Status requeue_allocs(StateWriter& w, const cmd::RunControl& command) {
     for (const auto& id : command.alloc_ids())
         if (const auto record = w.state().alloc(id); !record || record->brief.terminal())
@@ -119,51 +59,27 @@ Status requeue_allocs(StateWriter& w, const cmd::RunControl& command) {
 
 // Starts a new version of the job, and reopens the indexes that run again.
 Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& command) {
+    if (!has(w.state(), Feature::RunResults)) return legacy::retry_run(w, before, command);
     const JobId id = {before->namespace_(), before->id()};
-    const auto run = run_of(w.state(), *before, w.summary(id));
-    auto controls = w.summary(id)->controls();
-    auto retried = retried_indexes(*before, run, command);
-    const bool skipped = run.status() == model::kRunSkipped && has(w.state(), Feature::RunResults);
-    if (before->stop() || skipped)  // its other indexes must not start either
-        for (const auto& [group, indexes] : unsuccessful_indexes(run))
-            edit_index_list(*(*controls.mutable_groups())[group].mutable_cancelled(), indexes, true);
-    for (const auto& [group, indexes] : retried)
-        edit_index_list(*(*controls.mutable_groups())[group].mutable_cancelled(),
-                        IndexList(indexes.begin(), indexes.end()), false);
-    if (before->stop()) controls.clear_held();
+    RunRetry retry(w, before, command);
+    // The other indexes of a run that was stopped or skipped must not start either.
+    if (before->stop() || retry.run().status() == model::kRunSkipped) retry.cancel_other_indexes();
     RunResults results(w.state(), *before, w.summary(id));
+    DROVER_TRY(const auto job, retry.start_version());
 
-    cmd::JobUpsert upsert;
-    *upsert.mutable_job() = *before;
-    upsert.mutable_job()->set_stop(false);
-    *upsert.mutable_eval() = command.eval();
-    upsert.set_versions_kept(command.versions_kept());
-    const uint64_t submitted = before->version() - (before->stop() && before->version() > 0 ? 1 : 0);
-    if (const auto source = w.state().submission(id.first, id.second, submitted))
-        *upsert.mutable_submission() = *source;
-    DROVER_CHECK(job_upsert(w, std::move(upsert), true));
-
-    const auto job = w.state().job(id.first, id.second);
-    for (const auto& record : w.state().job_allocs(id.first, id.second)) {
-        if (model::runs_on_every_node(job->type()) || !is_of_run(*before, nullptr, *record) ||
-            retried[std::string(record->alloc.task_group())].contains(model::alloc_index(record->brief.name)))
-            continue;
-        if (!has(w.state(), Feature::RunResults))
-            legacy_move_to_version(w, *record, job);
-        else if (!record->brief.terminal())
-            assign_version(w, *record, job);
-    }
+    for (const auto& record : retry.kept_attempts())
+        if (!record->brief.terminal()) assign_version(w, *record, job);
+    const bool starts_afresh = model::runs_on_every_node(job->type()) ||
+                               (command.all() && command.indexes().empty() && retry.run().ended());
     for (const auto& group : job->task_groups()) {
-        if (model::runs_on_every_node(job->type()) ||
-            (command.all() && command.indexes().empty() && run.ended()))
+        if (starts_afresh)
             results.restart(*job, group.name());
         else
-            for (const int64_t index : retried[group.name()])
+            for (const int64_t index : retry.indexes(group.name()))
                 results.reopen(*job, group.name(), index, index + 1);
     }
     w.put_results(id, results);
-    w.reopen_run(id, !command.all());
-    w.put_run_controls(id, std::move(controls));
+    retry.finish();
     return {};
 }
 
@@ -235,49 +151,31 @@ void StateWriter::refresh_outcome(const JobId& id) {
     }
     if (!has_ended(s_, *job)) return;
     auto run = run_of(s_, *job, known);
-    has(s_, Feature::RunResults) ? put_outcome(id, run.status()) : edit_summary(id).set_outcome(run.status());
+    put_outcome(id, run.status());
     put_run_record(std::move(run));
 }
 
 void continue_run(StateWriter& w, const model::Job& before) {
+    if (!has(w.state(), Feature::RunResults)) return legacy::continue_run(w, before);
     const JobId id = {before.namespace_(), before.id()};
     const auto job = w.state().job(id.first, id.second);
-    const bool move_all = only_concurrency_differs(before, *job);
+    const bool only_limit_changed = only_concurrency_differs(before, *job);
     std::set<std::string_view> continued;
-    if (has(w.state(), Feature::Runs) && model::runs_to_completion(job->type()) && !job->stop()) {
-        const auto* summary = w.summary(id);
-        // A job that was stopped after it had ended starts from the beginning.
-        const bool resumable =
-            !before.stop() || summary->outcome().empty() || summary->outcome() == model::kRunCancelled;
-        model::RunControls controls;
-        const bool keeps_holds = !before.stop() && summary->outcome().empty();
-        controls.set_held(keeps_holds && summary->controls().held());
-        for (const auto& group : job->task_groups()) {
-            const bool continues = resumable && keeps_progress(before, *job, group.name());
-            if (continues) continued.insert(group.name());
-            const auto earlier = summary->controls().groups().find(group.name());
-            if (earlier == summary->controls().groups().end()) continue;
-            auto& indexes = (*controls.mutable_groups())[group.name()];
-            if (keeps_holds) *indexes.mutable_held() = earlier->second.held();
-            if (continues) *indexes.mutable_cancelled() = earlier->second.cancelled();
-        }
-        w.put_run_controls(id, std::move(controls));
+    if (model::runs_to_completion(job->type()) && !job->stop()) {
+        continued = carry_over_controls(w, before, *job);
         const bool same_indexes = std::ssize(continued) == job->task_groups_size() &&
                                   std::ranges::equal(before.task_groups(), job->task_groups(), {},
                                                      &model::TaskGroup::count, &model::TaskGroup::count);
-        const bool adds_work =
-            before.stop() || summary->outcome() == model::kRunSkipped || !(same_indexes || move_all);
-        if (adds_work || !has(w.state(), Feature::RunResults)) w.reopen_run(id, !continued.empty());
+        const bool never_finished = before.stop() || w.summary(id)->outcome() == model::kRunSkipped;
+        const bool adds_work = never_finished || !(same_indexes || only_limit_changed);
+        if (adds_work) w.reopen_run(id, !continued.empty());
     }
-    const bool legacy = !has(w.state(), Feature::RunResults);
-    if (!legacy && !move_all && is_run(*job)) update_results(w, before, *job, continued);
-    if (!move_all && (!legacy || continued.empty())) return;
-    for (const auto& record : w.state().job_allocs(id.first, id.second)) {
-        if (move_all && record->job->job_modify_index() == before.job_modify_index() &&
-            (legacy || !record->brief.terminal()))
-            assign_version(w, *record, job);
-        else if (legacy && continued.contains(record->alloc.task_group()))
-            legacy_continue_array(w, before, *record, job);
+    if (only_limit_changed) {
+        for (const auto& record : w.state().job_allocs(id.first, id.second))
+            if (record->job->job_modify_index() == before.job_modify_index() && !record->brief.terminal())
+                assign_version(w, *record, job);
+    } else if (is_run(*job)) {
+        update_results(w, before, *job, continued);
     }
 }
 

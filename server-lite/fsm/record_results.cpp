@@ -9,7 +9,6 @@
 namespace drover::server {
 
 void StateWriter::put_results(const JobId& id, const RunResults& results) {
-    if (!has(s_, Feature::RunResults)) return;
     *edit_summary(id).mutable_progress() = results.progress();
     stale_.insert(id);
 }
@@ -17,10 +16,12 @@ void StateWriter::put_results(const JobId& id, const RunResults& results) {
 void StateWriter::put_outcome(const JobId& id, const std::string& outcome) {
     auto& edited = edit_summary(id);
     edited.set_outcome(outcome);
+    if (!has(s_, Feature::RunResults)) return;
     for (auto& [name, group] : *edited.mutable_summary()) group.clear_queued();
 }
 
 void StateWriter::record_results() {
+    if (!has(s_, Feature::RunResults)) return attempts_.clear();
     for (const auto& [id, changes] : std::exchange(attempts_, {}))
         if (const auto job = s_.job(id.first, id.second); job && is_run(*job) && summary(id))
             record_results(*job, changes);
@@ -30,7 +31,7 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
     const JobId id = {job.namespace_(), job.id()};
     const auto* known = summary(id);
     RunResults results(s_, job, known);
-    if (!known->has_progress()) return put_results(id, results);
+    if (!known->has_progress()) return put_results(id, results);  // a new job
     const auto counts = [&](const AllocPtr& record) { return record && is_of_run(job, known, *record); };
     const auto key_of = [&](const AllocRecord& record) {
         return std::pair(std::string(record.alloc.task_group()), results.index_of(record));
@@ -77,23 +78,6 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
                 });
     }
     put_results(id, results);
-}
-
-// Summaries keep their ModifyIndex, because nothing has happened to their jobs.
-void migrate_runs(StateWriter& w) {
-    const auto& state = w.state();
-    if (!has(state, Feature::RunResults)) return;
-    state.jobs.each([&](std::string_view key, const JobPtr& job) {
-        const auto summary = state.summaries.get(key);
-        if (!is_run(*job) || !summary || summary->has_progress()) return;
-        const auto migrated = std::make_shared<model::JobSummary>(*summary);
-        *migrated->mutable_progress() = RunResults(state, *job, summary.get()).progress();
-        if (!summary->outcome().empty() || !has_ended(state, *job)) return w.put<Summaries>(migrated);
-        auto run = run_of(state, *job, migrated.get());
-        migrated->set_outcome(run.status());
-        w.put<Summaries>(migrated);
-        w.put_run_record(std::move(run));
-    });
 }
 
 }  // namespace drover::server

@@ -82,7 +82,7 @@ void StateWriter::put_job(model::Job job, uint32_t versions_kept) {
 
     if (has_status_by_itself(job)) job.set_status(job_status(job));  // or finish() would write it once more
     const auto existing = s_.job(id.first, id.second);
-    if (!existing && is_run(job) && has(s_, Feature::RunResults)) attempts_[id];  // creates its results
+    if (!existing && is_run(job)) attempts_[id];  // creates its results
     if (existing && existing->private_environment().id() != job.private_environment().id())
         remove_private_environment(*existing);
     count_child(job, existing ? existing->status() : "", job.status());
@@ -358,7 +358,7 @@ void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool han
     const JobId of(brief.ns, brief.job_id);
     count_summary(before.get(), *record, of);
     count_deployment(before.get(), *record);
-    if (record->job && model::runs_to_completion(record->job->type()) && has(s_, Feature::RunResults)) {
+    if (record->job && model::runs_to_completion(record->job->type())) {
         if (!before) attempts_[of].placed.push_back(record);
         if (brief.client_terminal || (before && before->job != record->job))
             attempts_[of].changed.push_back(record);

@@ -51,7 +51,7 @@ class StateWriter {
     const model::JobSummary* summary(const JobId& id) const;  // with this command's changes; may be null
     void put_run_controls(const JobId& id, model::RunControls controls);
     void put_stopped_by(const JobId& id, const std::string& name);
-    void put_results(const JobId& id, const RunResults& results);  // does nothing below their feature level
+    void put_results(const JobId& id, const RunResults& results);
     // Updates the results with the attempts that have begun or ended so far. finish() does this too.
     void record_results();
     // Ends a run. Nothing of it is queued any more.

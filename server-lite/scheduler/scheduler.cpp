@@ -16,8 +16,8 @@
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
 #include "server-lite/state/dependencies.h"
-#include "server-lite/state/restore.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 

@@ -14,6 +14,7 @@ drover_server_module(
     job_diagnosis.cpp
     job_health.cpp
     job_waits.cpp
+    legacy/derived_results.cpp
     log_identity.cpp
     namespaces.cpp
     node_pools.cpp
@@ -21,6 +22,7 @@ drover_server_module(
     request_mix.cpp
     restore.cpp
     run_results.cpp
+    run_slots.cpp
     runs.cpp
     scores.cpp
     service_replicas.cpp

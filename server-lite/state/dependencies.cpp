@@ -7,8 +7,8 @@
 #include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/state/attempts.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/legacy/derived_results.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -20,30 +20,6 @@ std::string dependent_key(const JobId& awaited, std::string_view dependent) {
 
 bool only_launches_children(const model::Job& job) {
     return model::is_periodic(job) || model::is_parameterized(job);
-}
-
-// Whether the current version of a dead job did all its work, as decided below Feature::Runs. Allocations
-// that were replaced do not count.
-bool completed_all_work(const model::Job& job, const std::vector<AllocPtr>& allocs) {
-    const bool per_node = model::runs_on_every_node(job.type());
-    std::map<std::pair<std::string_view, std::string_view>, AllocPtr> latest;  // by name and node
-    for (const auto& record : allocs) {
-        if (record->job->job_modify_index() != job.job_modify_index()) continue;
-        auto& slot = latest[{record->brief.name, per_node ? record->brief.node_id : std::string_view()}];
-        const auto rank = [](const AllocPtr& one) {
-            return std::pair(!one->brief.server_terminal, one->brief.create_index);
-        };
-        if (!slot || rank(slot) < rank(record)) slot = record;
-    }
-    int64_t missing = 0;
-    for (const auto& group : job.task_groups()) missing += group.count();
-    for (const auto& [slot, record] : latest) {
-        if (record->brief.client_status != model::kAllocClientComplete || record->brief.server_terminal ||
-            timed_out(*record))
-            return false;
-        --missing;
-    }
-    return missing <= 0 || (per_node && !latest.empty());
 }
 
 // Translates the outcome of a run for DependencyStatus.
@@ -231,7 +207,7 @@ std::string_view job_outcome(const State& state, const JobId& id, const model::J
     }
     if (!job || job->stop()) return model::kOutcomeStopped;
     if (!dependency_hold(state, *job).empty()) return model::kOutcomeSkipped;
-    return completed_all_work(*job, allocs) ? model::kOutcomeSucceeded : model::kOutcomeFailed;
+    return legacy::completed_all_work(*job, allocs) ? model::kOutcomeSucceeded : model::kOutcomeFailed;
 }
 
 Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,

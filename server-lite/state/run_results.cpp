@@ -8,7 +8,7 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/state/attempts.h"
-#include "server-lite/state/feature_level.h"
+#include "server-lite/state/legacy/derived_results.h"
 #include "server-lite/state/runs.h"
 
 namespace drover::server {
@@ -82,10 +82,14 @@ const AllocRecord* last_attempt(const model::Job& job, std::span<const AllocPtr>
 
 }  // namespace
 
+bool is_of_latest_version(const model::Job& job, const AllocRecord& record) {
+    return record.job->create_index() == job.create_index() &&
+           record.job->version() + (job.stop() ? 1 : 0) == job.version();
+}
+
 bool is_of_run(const model::Job& job, const model::JobSummary* summary, const AllocRecord& record) {
+    if (!summary || !summary->has_progress()) return is_of_latest_version(job, record);
     if (record.job->create_index() != job.create_index()) return false;
-    if (!summary || !summary->has_progress())
-        return record.job->version() + (job.stop() ? 1 : 0) == job.version();
     const auto& group = progress_of(summary->progress(), record.alloc.task_group());
     const int at = range_position(group, model::alloc_index(record.brief.name));
     return at >= 0 && record.job->job_modify_index() >= group.ranges(at).since();
@@ -111,34 +115,9 @@ RunResults::RunResults(model::RunProgress progress) : progress_(std::move(progre
 }
 
 RunResults::RunResults(const State& state, const model::Job& job, const model::JobSummary* summary)
-    : RunResults(summary ? summary->progress() : model::RunProgress()) {
-    if (is_run(job) && !(summary && summary->has_progress())) derive(state, job, summary);
-}
-
-void RunResults::derive(const State& state, const model::Job& job, const model::JobSummary* summary) {
-    const auto stopped =
-        job.stop() ? state.job_version(job.namespace_(), job.id(), job.version() - 1) : nullptr;
-    for (const auto& one : job.task_groups()) restart(stopped ? *stopped : job, one.name());
-    std::map<std::pair<std::string_view, int64_t>, std::vector<AllocPtr>> attempts;
-    for (const auto& record : state.job_allocs(job.namespace_(), job.id())) {
-        const auto name = record->alloc.task_group();
-        if (record->job->create_index() != job.create_index() || !model::find_group(job, name)) continue;
-        const bool current = is_of_run(job, nullptr, *record);
-        if (current || !model::runs_on_every_node(job.type())) add_attempt(*record);
-        const int64_t index = index_of(*record);
-        // An update of an array may not have reached all of its allocations.
-        const bool outdated =
-            !current && !record->brief.client_terminal && keeps_progress(*record->job, job, name);
-        if (outdated)
-            edit(name, index, index + 1, [&](IndexResult& of) {
-                of.set_since(std::min(of.since(), record->job->job_modify_index()));
-            });
-        if (current || outdated) attempts[{name, index}].push_back(record);
-    }
-    for (const auto& [index, all] : attempts) decide(job, all);
-    if (!summary || summary->outcome().empty()) return;
-    if (const auto record = latest_run_record(state, job.namespace_(), job.id())) fill_from(job, *record);
-}
+    : RunResults(is_run(job) && !(summary && summary->has_progress())
+                     ? legacy::derive_results(state, job, summary)
+                     : RunResults(summary ? summary->progress() : model::RunProgress())) {}
 
 void RunResults::fill_from(const model::Job& job, const model::Run& record) {
     if (model::runs_on_every_node(job.type())) return;  // records do not name nodes

@@ -10,6 +10,8 @@
 
 namespace drover::server {
 
+// Returns true if the allocation runs the job's latest version, not counting one that only stops the job.
+bool is_of_latest_version(const model::Job& job, const AllocRecord& record);
 // Returns true if the allocation is an attempt of the job's current run. That of a stopped job is the one
 // that was stopped. `summary` may be null.
 bool is_of_run(const model::Job& job, const model::JobSummary* summary, const AllocRecord& record);
@@ -56,7 +58,6 @@ class RunResults {
 
  private:
     model::RunProgress::Group& mutable_group(std::string_view name);
-    void derive(const State& state, const model::Job& job, const model::JobSummary* summary);
 
     model::RunProgress progress_;
     std::unordered_map<std::string, int64_t> node_indexes_;  // by pair_key(group, node ID)

@@ -5,37 +5,18 @@
 #include "base/strings.h"
 #include "model/dependencies.h"
 #include "model/endings.h"
-#include "model/gang_lifecycle.h"
-#include "model/gangs.h"
-#include "model/interruption.h"
 #include "model/interruption_text.h"
 #include "model/job_compare.h"
 #include "model/run_usage.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/state/attempts.h"
 #include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/legacy/derived_results.h"
 #include "server-lite/state/request_mix.h"
+#include "server-lite/state/run_slots.h"
 
 namespace drover::server {
 namespace {
-
-// One index of a batch group, or one node of a sysbatch group.
-struct RunSlot {
-    AllocPtr latest;
-    int64_t attempts = 0;
-    bool active = false;    // one of its allocations has not ended
-    bool returned = false;  // one that was lost is back, and is stopping
-    std::string_view status;
-    std::optional<int64_t> exit_code;
-    std::string node_name;
-    int64_t finish_time = 0;
-    int64_t rank = -1;       // in its gang
-    bool inherited = false;  // the status is that of another member of its gang
-    bool excused = false;    // its gang succeeded without it
-    std::optional<model::RunUsage> usage;
-};
-using RunSlots = std::vector<RunSlot>;
 
 double requested_gpus(const model::TaskGroup& group) {
     double gpus = 0;
@@ -48,25 +29,36 @@ double requested_gpus(const model::TaskGroup& group) {
     return gpus;
 }
 
+// Adds the size and the resources of the first group, as the queue shows them.
+void describe_request(const RunInput& in, model::Run& run) {
+    if (in.job.task_groups().empty()) return;
+    const auto& group = in.job.task_groups(0);
+    run.set_number(in.job.run_number());
+    run.set_name(in.job.name());
+    run.set_node_pool(in.job.node_pool());
+    run.set_array_values(group.array_values());
+    run.set_max_concurrent(group.max_concurrent());
+    run.set_awaits_dependency(!in.ended &&
+                              model::dependencies_status(&in.summary) == model::kDependencyWaiting);
+    for (const auto& task : group.tasks()) {
+        run.set_cores(run.cores() + task.resources().cores());
+        run.set_memory_mb(run.memory_mb() + task.resources().memory_mb());
+    }
+}
+
+// Sums up judged slots as a Run: its index ranges, its times and its status.
 class RunBuilder {
  public:
-    RunBuilder(const State& state, const model::Job& job, const model::JobSummary* summary,
-               const RunOptions& options)
-        : state_(state),
-          job_(job),
-          summary_(summary ? *summary : model::JobSummary::default_instance()),
-          options_(options),
-          results_(summary_.progress()),
-          ended_(options.purged || has_ended(state, job)),
-          stopped_(options.purged || job.stop()) {}
+    RunBuilder(const RunInput& in, RunSlots slots)
+        : state_(in.state),
+          job_(in.job),
+          summary_(in.summary),
+          options_(in.options),
+          ended_(in.ended),
+          stopped_(in.stopped),
+          slots_(std::move(slots)) {}
 
     model::Run build() {
-        find_attempts();
-        for (const auto& group : job_.task_groups()) {
-            int64_t index = 0;
-            for (auto& slot : slots_[group.name()]) judge(group, index++, slot);
-        }
-        if (ended_) judge_gangs();
         describe_job();
         for (const auto& group : job_.task_groups()) add_indexes(group);
         if (finished_ > 0)
@@ -76,147 +68,6 @@ class RunBuilder {
     }
 
  private:
-    void find_attempts() {
-        const bool per_node = model::runs_on_every_node(job_.type());
-        for (const auto& group : job_.task_groups())
-            slots_[group.name()].resize(static_cast<size_t>(results_.size(job_, group)));
-        std::map<std::pair<std::string_view, std::string_view>, int64_t> by_node;
-        state_.allocs.each_in(Allocs::ByJob, Jobs::key(job_), [&](const AllocPtr& record) {
-            const auto& brief = record->brief;
-            const auto group = slots_.find(record->alloc.task_group());
-            if (group == slots_.end() || record->job->create_index() != job_.create_index()) return;
-            auto& slots = group->second;
-            const bool current = is_of_run(job_, &summary_, *record) || !brief.client_terminal;
-            if (per_node && !current) return;
-            int64_t index = results_.index_of(*record);
-            if (per_node && !summary_.has_progress()) {
-                index = by_node.try_emplace({group->first, brief.node_id}, std::ssize(slots)).first->second;
-                if (index == std::ssize(slots)) slots.emplace_back();
-            }
-            if (index < 0 || index >= std::ssize(slots)) return;
-            auto& slot = slots[static_cast<size_t>(index)];
-            ++slot.attempts;
-            if (!brief.client_terminal) (was_lost(*record) ? slot.returned : slot.active) = true;
-            if (current && !is_duplicate(*record) &&
-                (!slot.latest || slot.latest->brief.create_index < brief.create_index))
-                slot.latest = record;
-        });
-    }
-
-    bool is_listed(const model::TaskGroup& group, int64_t index, bool cancelled) const {
-        const auto found = summary_.controls().groups().find(group.name());
-        return found != summary_.controls().groups().end() &&
-               std::ranges::binary_search(cancelled ? found->second.cancelled() : found->second.held(),
-                                          index);
-    }
-
-    // Returns the status of an index that neither runs nor has finished.
-    std::string_view idle_status(const model::TaskGroup& group, int64_t index) const {
-        if (summary_.has_progress() && is_listed(group, index, true)) return model::kRunCancelled;
-        if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable)
-            return model::kRunSkipped;
-        if (stopped_ || is_listed(group, index, true)) return model::kRunCancelled;
-        if (ended_) return model::kRunFailed;
-        return summary_.controls().held() || is_listed(group, index, false) ? model::kRunHeld
-                                                                            : model::kRunWaiting;
-    }
-
-    void judge(const model::TaskGroup& group, int64_t index, RunSlot& slot) const {
-        const auto& result = results_.at(group.name(), index);
-        const bool stored = summary_.has_progress(), over = slot.latest && slot.latest->brief.client_terminal;
-        std::string_view outcome = result.outcome();
-        slot.status = idle_status(group, index);
-        const bool cancelled = slot.status == model::kRunCancelled;
-        if (outcome.empty() && over && (!stored || (ended_ && !cancelled)))
-            outcome = attempt_outcome(*slot.latest);
-        if (stored) slot.attempts = result.attempts();
-        if (slot.latest) describe_attempt(group, outcome, slot);
-        if (result.has_exit_code() || outcome == model::kRunSucceeded) slot.exit_code = result.exit_code();
-        if (outcome.empty()) {
-            const bool active = slot.active || (slot.returned && !cancelled);
-            if (!options_.purged && (stored ? active : slot.latest && !over))
-                slot.status = model::kRunRunning;
-        } else if (!awaited_another_attempt(slot, group, outcome)) {
-            slot.status = outcome;
-        }
-    }
-
-    void describe_attempt(const model::TaskGroup& group, std::string_view outcome, RunSlot& slot) const {
-        const auto& brief = slot.latest->brief;
-        if (brief.client_terminal) slot.finish_time = brief.modify_time;
-        const bool measures = summary_.has_progress() && (options_.details || ended_);
-        if (!options_.details && !measures && outcome == model::kRunSucceeded && !brief.server_terminal)
-            return;  // the usual case needs no parsing
-        const auto alloc = slot.latest->alloc.without(kAllocMetrics | kAllocResources);
-        slot.node_name = alloc.node_name();
-        for (const auto& task : group.tasks())
-            if (const auto state = alloc.task_states().find(task.name());
-                measures && state != alloc.task_states().end() && state->second.has_usage())
-                model::add_run_usage(slot.usage ? *slot.usage : slot.usage.emplace(), state->second.usage());
-        if (!brief.client_terminal) return;
-        slot.exit_code = attempt_exit_code(alloc, group);
-        slot.finish_time = task_finish_time(alloc);
-    }
-
-    // Returns true if the index will run again, or would have if it had not been cancelled.
-    bool awaited_another_attempt(const RunSlot& slot, const model::TaskGroup& group,
-                                 std::string_view outcome) const {
-        const bool cancelled = slot.status == model::kRunCancelled, requeued = is_requeued(outcome, group);
-        if (!requeued && (outcome != model::kRunFailed || !slot.latest)) return false;
-        if (summary_.has_progress() && slot.latest && rules_out_its_node(*slot.latest)) return false;
-        if (cancelled) return requeued || !slot.latest->alloc->followup_eval_id().empty();
-        if (ended_) return false;
-        if (!options_.is_rescheduled || !slot.latest ||
-            slot.latest->brief.client_status != model::kAllocClientFailed)
-            return requeued;
-        return (model::allows_requeue(group) && model::lacks_successor(*slot.latest->alloc) &&
-                (requeued || !model::runs_on_every_node(job_.type()))) ||
-               (!model::runs_on_every_node(job_.type()) &&
-                options_.is_rescheduled(*slot.latest->alloc, group));
-    }
-
-    // Stopping a job also modifies the allocations that finished long before.
-    static int64_t task_finish_time(const model::Allocation& alloc) {
-        int64_t last = 0;
-        for (const auto& [name, task] : alloc.task_states()) last = std::max(last, task.finished_at());
-        return last >= alloc.create_time() ? std::min(last, alloc.modify_time()) : alloc.modify_time();
-    }
-
-    // Members fail when their peers end, so what ended the gang counts for all of them.
-    void judge_gangs() {
-        std::map<std::string_view, std::vector<RunSlot*>> gangs;  // by rank
-        for (const auto& group : job_.task_groups())
-            if (!group.gang().empty())
-                for (auto& slot : slots_[group.name()]) {
-                    slot.rank = std::ssize(gangs[group.gang()]);
-                    gangs[group.gang()].push_back(&slot);
-                }
-        for (const auto& [name, members] : gangs) {
-            const auto cause = gang_cause(model::gang_policy(job_, name), members);
-            for (auto* member : members) {
-                if (cause.empty() || member->status == model::kRunSucceeded) continue;
-                if (cause == model::kRunSucceeded) member->exit_code.reset();
-                member->inherited = member->status != cause;
-                member->excused = cause == model::kRunSucceeded && summary_.has_progress();
-                member->status = member->excused ? model::kRunCancelled : cause;
-            }
-        }
-    }
-
-    std::string_view gang_cause(const model::GangPolicy& policy, const std::vector<RunSlot*>& members) const {
-        if (policy.completion() == model::kCompletionLeader &&
-            members.front()->status == model::kRunSucceeded)
-            return model::kRunSucceeded;
-        // The limit can pass while all placed members have succeeded, and the others wait for capacity.
-        for (const auto* member : members)
-            if (summary_.has_progress() && member->latest &&
-                member->latest->brief.stop_reason == model::STOP_GANG_TIMED_OUT)
-                return model::kRunTimedOut;
-        for (const auto cause : {model::kRunTimedOut, model::kRunPreempted, model::kRunInterrupted})
-            if (std::ranges::count(members, cause, &RunSlot::status) > 0) return cause;
-        return {};
-    }
-
     void describe_job() {
         run_.set_namespace_(job_.namespace_());
         run_.set_job_id(job_.id());
@@ -238,21 +89,6 @@ class RunBuilder {
                           requested_gpus(group) * static_cast<double>(slots_[group.name()].size()));
         }
         run_.set_gang(all_in_gangs);
-        if (summary_.has_progress() && !job_.task_groups().empty()) describe_request(job_.task_groups(0));
-    }
-
-    void describe_request(const model::TaskGroup& group) {
-        run_.set_number(job_.run_number());
-        run_.set_name(job_.name());
-        run_.set_node_pool(job_.node_pool());
-        run_.set_array_values(group.array_values());
-        run_.set_max_concurrent(group.max_concurrent());
-        run_.set_awaits_dependency(!ended_ &&
-                                   model::dependencies_status(&summary_) == model::kDependencyWaiting);
-        for (const auto& task : group.tasks()) {
-            run_.set_cores(run_.cores() + task.resources().cores());
-            run_.set_memory_mb(run_.memory_mb() + task.resources().memory_mb());
-        }
     }
 
     void add_indexes(const model::TaskGroup& group) {
@@ -375,10 +211,9 @@ class RunBuilder {
     const model::Job& job_;
     const model::JobSummary& summary_;
     const RunOptions& options_;
-    const RunResults results_;  // empty below their feature level, where the latest attempts decide
     const bool ended_, stopped_;
-    std::map<std::string_view, RunSlots> slots_;  // by group
-    std::set<std::string_view> statuses_;         // of the indexes that count
+    RunSlots slots_;
+    std::set<std::string_view> statuses_;  // of the indexes that count
     double run_time_ = 0;
     int64_t finished_ = 0;
     model::Run run_;
@@ -426,7 +261,16 @@ bool has_held_work(const model::JobSummary* summary) {
 
 model::Run run_of(const State& state, const model::Job& job, const model::JobSummary* summary,
                   const RunOptions& options) {
-    return RunBuilder(state, job, summary, options).build();
+    const RunInput in{.state = state,
+                      .job = job,
+                      .summary = summary ? *summary : model::JobSummary::default_instance(),
+                      .options = options,
+                      .ended = options.purged || has_ended(state, job),
+                      .stopped = options.purged || job.stop()};
+    if (!in.summary.has_progress()) return RunBuilder(in, legacy::judge_slots(in)).build();
+    auto run = RunBuilder(in, judge_slots(in)).build();
+    describe_request(in, run);
+    return run;
 }
 
 RowPtr<Runs> latest_run_record(const State& state, std::string_view ns, std::string_view job_id) {
