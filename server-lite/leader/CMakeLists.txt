@@ -14,7 +14,6 @@ drover_server_module(
     federation_watcher.cpp
     health_monitor.cpp
     heartbeats.cpp
-    heartbeats_silence.cpp
     janitor.cpp
     key_rotator.cpp
     machine_manager.cpp
@@ -25,9 +24,11 @@ drover_server_module(
     prefetch_watcher.cpp
     region_replicator.cpp
     remote_workers.cpp
+    restart_event.cpp
     restore_watcher.cpp
     rolling_restart.cpp
     signer.cpp
+    silence_policy.cpp
     term.cpp
     upgrade_watcher.cpp
     variable_locks.cpp

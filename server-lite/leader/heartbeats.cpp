@@ -3,12 +3,15 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/heartbeat_timing.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/leader/health_monitor.h"
+#include "server-lite/leader/restart_event.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/silent_services.h"
 
 namespace drover::server {
 namespace {
@@ -28,10 +31,12 @@ Heartbeats::Heartbeats(Term& term, SuspendDetector& awake, const HealthMonitor& 
     : Duty(term),
       awake_(awake),
       health_(health),
-      elected_at_(replica_.runtime.mono_now()),
-      reachable_since_(elected_at_),
-      may_shorten_(elected && !replica_.options.failover_ttl_configured &&
-                   !replica_.store.snapshot()->on_hold() && !waits_for_nodes(*replica_.store.snapshot())) {}
+      silence_({.elected_at = replica_.runtime.mono_now(),
+                .grace_ns = replica_.config.heartbeat_grace(),
+                .failover_ttl_ns = replica_.config.failover_heartbeat_ttl(),
+                .may_shorten = elected && !replica_.options.failover_ttl_configured &&
+                               !replica_.store.snapshot()->on_hold() &&
+                               !waits_for_nodes(*replica_.store.snapshot())}) {}
 
 void Heartbeats::begin(const State& state) {
     {
@@ -109,16 +114,40 @@ void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, Cause cause) 
     timer.services_marked = false;
     timer.restarts = 0;
     timer.due = timer.started + ttl_ns - replica_.config.heartbeat_grace();
-    if (cause == Cause::Heartbeat) {
-        const int64_t gap = timer.started - std::max(last_heartbeat_, elected_at_);
-        if (gap > 2 * base_ttl() + replica_.config.heartbeat_grace()) reachable_since_ = timer.started;
-        last_heartbeat_ = timer.started;
-    } else {
+    if (cause == Cause::Heartbeat)
+        silence_.note_heartbeat(timer.started, 2 * base_ttl());
+    else
         schedule_review();
-    }
     timer.awake = awake_.since();
     timer.id =
         term_.after(ttl_ns, [this, node_id, generation = timer.generation] { expired(node_id, generation); });
+}
+
+void Heartbeats::await_restart(const model::Node& node) {
+    {
+        // Only once after a heartbeat or an election, so that an agent that keeps crashing cannot hold its
+        // node.
+        const std::lock_guard lock(mutex_);
+        const auto found = timers_.find(node.id());
+        if (found == timers_.end() || found->second.cause == Cause::Other) return;
+    }
+    log::info("server.heartbeat", "waiting for an agent that is restarting", {{"node_id", node.id()}});
+    start(node.id(), replica_.config.failover_heartbeat_ttl() + replica_.config.heartbeat_grace());
+    // The event only keeps the next leader from shortening the wait.
+    if (!should_report_promptly(node) || replica_.store.snapshot()->on_hold()) return;
+    cmd::Command command;
+    auto& status = *command.mutable_node_status();
+    status.set_node_id(node.id());
+    status.set_status(node.status());
+    *status.mutable_event() = agent_restart_event(replica_.runtime.unix_now());
+    term_.propose_quietly(std::move(command), "record the restart of an agent");
+}
+
+void Heartbeats::note_last_answer(int64_t age_ns) {
+    if (age_ns <= 0) return;
+    const int64_t answered_at = replica_.runtime.mono_now() - age_ns;
+    const std::lock_guard lock(mutex_);
+    silence_.note_last_answer(answered_at);
 }
 
 void Heartbeats::record(const std::string& node_id, const model::NodeReport& report) {
@@ -164,8 +193,9 @@ int64_t Heartbeats::extension(Timer& timer) const {
         faulty && *faulty >= timer.started && *faulty + failover > now)
         return *faulty + failover - now;
     // Another node's heartbeat shows that this leader was reachable.
-    if (timer.cause != Cause::Heartbeat || timers_.size() < 2 || last_heartbeat_ >= timer.due) return 0;
-    const int64_t all_overdue = last_heartbeat_ + 2 * base_ttl() + replica_.config.heartbeat_grace();
+    const int64_t last_heartbeat = silence_.last_heartbeat();
+    if (timer.cause != Cause::Heartbeat || timers_.size() < 2 || last_heartbeat >= timer.due) return 0;
+    const int64_t all_overdue = last_heartbeat + 2 * base_ttl() + replica_.config.heartbeat_grace();
     if (now < all_overdue) return std::min(kSecond, all_overdue - now);
     timer.due = 0;  // extend only once, since all nodes may really have failed
     return failover;
@@ -251,6 +281,83 @@ void Heartbeats::evaluate_lost_allocs(const std::string& node_id) {
     if (evals.evals().empty()) return;
     term_.propose_with_retry(std::move(command), "create evaluations for a lost node",
                              [this, node_id] { evaluate_lost_allocs(node_id); });
+}
+
+void Heartbeats::schedule_review() {
+    if (!std::exchange(review_scheduled_, true)) term_.after(kSecond, [this] { review(); });
+}
+
+void Heartbeats::review() {
+    const auto state = replica_.store.snapshot();
+    const size_t servers = replica_.server_addresses().size();
+    std::vector<std::string> silent;
+    {
+        const std::lock_guard lock(mutex_);
+        review_scheduled_ = false;
+        const int64_t now = replica_.runtime.mono_now();
+        const int64_t search_ns = model::time_to_find_leader(2 * base_ttl(), servers);
+        shorten_election_wait(*state, search_ns);
+        for (auto& [id, timer] : timers_) {
+            if (timer.cause == Cause::Heartbeat && now < timer.due) continue;
+            // A server that was suspended could not have received the heartbeat.
+            const bool may_mark =
+                !timer.services_marked && !state->on_hold() && timer.awake == awake_.since();
+            const SilencePolicy::Silence silence{timer.started, timer.cause == Cause::Heartbeat};
+            if (may_mark && silence_.is_probably_dead(silence, now, 2 * base_ttl(), search_ns)) {
+                timer.services_marked = true;
+                silent.push_back(id);
+            }
+            const bool wait_is_undecided =
+                timer.cause == Cause::Election && silence_.may_shorten_election_wait();
+            if (!timer.services_marked || wait_is_undecided) schedule_review();
+        }
+    }
+    std::ranges::sort(silent);  // so that a simulation repeats exactly
+    for (const auto& id : silent) mark_services(*state, id);
+}
+
+void Heartbeats::shorten_election_wait(const State& state, int64_t search_ns) {
+    if (!silence_.may_shorten_election_wait()) return;
+    const auto has_reported = [](const auto& entry) { return entry.second.cause == Cause::Heartbeat; };
+    const auto reported = static_cast<size_t>(std::ranges::count_if(timers_, has_reported));
+    const int64_t now = replica_.runtime.mono_now();
+    const auto deadline = silence_.shorten_election_wait(now, search_ns, reported, timers_.size());
+    if (!deadline) return;
+    for (auto& [id, timer] : timers_) {
+        const auto node = state.node(id);
+        if (timer.cause != Cause::Election || !node || !should_report_promptly(*node)) continue;
+        term_.cancel(timer.id);
+        timer.id = term_.after(*deadline - now, [this, node_id = id, generation = timer.generation] {
+            expired(node_id, generation);
+        });
+    }
+}
+
+void Heartbeats::mark_services(const State& state, const std::string& node_id) {
+    constexpr size_t kMarkedBytesPerEntry = 1u << 20;
+    // After a restore, callers keep the instances that they last saw on a missing node.
+    if (const auto node = state.node(node_id); !node || node->restore().awaited()) return;
+    cmd::Command command;
+    size_t bytes = 0;
+    const auto flush = [&] {
+        if (std::exchange(bytes, 0) == 0) return;
+        command.mutable_service_update()->set_node_id(node_id);
+        term_.propose_with_retry(std::exchange(command, {}), "mark a silent node's services",
+                                 [this, node_id] {
+                                     const std::lock_guard lock(mutex_);
+                                     if (const auto found = timers_.find(node_id); found != timers_.end())
+                                         found->second.services_marked = false;
+                                     schedule_review();
+                                 });
+    };
+    for (const auto& instance : state.services.in(ServiceRegistrations::ByNode, node_id)) {
+        if (instance->meta().contains(kNodeSilentMeta)) continue;
+        auto& marked = *command.mutable_service_update()->add_services() = *instance;
+        (*marked.mutable_meta())[kNodeSilentMeta] = "true";
+        bytes += marked.ByteSizeLong();
+        if (bytes >= kMarkedBytesPerEntry) flush();
+    }
+    flush();
 }
 
 }  // namespace drover::server

@@ -2,8 +2,8 @@
 // Keeps one heartbeat timer per node. When a timer expires, marks the node down and creates evaluations for
 // its jobs in the same log entry. Timers are not persisted. After an election, or after the leader's machine
 // resumes from suspend, every node has `failover_heartbeat_ttl` to send a heartbeat.
-// It has that time again if the leader may be the cause of its silence. heartbeats_silence.cpp shortens the
-// wait after an election, and takes silent nodes out of service lookups.
+// It has that time again if the leader may be the cause of its silence. SilencePolicy decides when the wait
+// after an election ends early, and when a silent node is taken out of service lookups.
 #pragma once
 #include <mutex>
 #include <optional>
@@ -12,6 +12,7 @@
 
 #include "proto/model/agent_report.pb.h"
 #include "server-lite/leader/duty.h"
+#include "server-lite/leader/silence_policy.h"
 #include "server-lite/runtime/suspend_detector.h"
 
 namespace drover::server {
@@ -84,20 +85,15 @@ class Heartbeats final : public Duty {
     // leader.
     void schedule_review();
     void shorten_election_wait(const State& state, int64_t search_ns);
-    bool is_probably_dead(const Timer& timer, int64_t search_ns) const;
 
     SuspendDetector& awake_;
     const HealthMonitor& health_;
-    const int64_t elected_at_;  // in monotonic time
     mutable std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;
+    SilencePolicy silence_;
     Reports reports_;
     std::vector<std::string> silent_;
-    int64_t silent_until_ = 0;    // when to find them again, in monotonic time
-    int64_t last_heartbeat_ = 0;  // from any node, in monotonic time
-    int64_t reachable_since_;     // when the last period without any heartbeat ended
-    bool may_shorten_;            // the wait after the election can still end early
-    bool outage_was_short_ = false;
+    int64_t silent_until_ = 0;  // when to find them again, in monotonic time
     bool review_scheduled_ = false;
     uint64_t generations_ = 0;
     // Timers from before begin() never expire. They only record the last contact while the cluster is on
