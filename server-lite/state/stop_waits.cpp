@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/stop_waits.h"
 
+#include "model/endings.h"
 #include "model/status.h"
 #include "model/template_restart.h"
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/drains.h"
 #include "server-lite/state/job_waits.h"
+#include "server-lite/state/packed_tasks.h"
 #include "server-lite/state/serving.h"
 
 namespace drover::server {
@@ -22,8 +24,8 @@ bool is_worth_reporting(const StopRefusal& refusal, int64_t since, int64_t now) 
            started_after_failure(*awaited.alloc);
 }
 
-std::optional<model::JobWait> held_deployment(const State& state, const model::Job& job,
-                                              const model::TaskGroup& group, TrackedTime& time) {
+std::optional<JobBlocker> held_deployment(const State& state, const model::Job& job,
+                                          const model::TaskGroup& group, TrackedTime& time) {
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (!deployment || deployment->status() != model::kDeploymentRunning) return {};
     const auto version = state.job_version(job.namespace_(), job.id(), deployment->job_version());
@@ -47,13 +49,14 @@ std::optional<model::JobWait> held_deployment(const State& state, const model::J
 
 // Returns when a running task reported that its restart is held back, or 0.
 int64_t restart_held_since(const AllocRecord& record) {
-    if (record.brief.terminal() || record.alloc.bytes().find(model::kRestartHeldPrefix) == std::string::npos)
-        return 0;
+    const auto is_report = [](const auto& event) {
+        return model::reports_held_restart(event.display_message());
+    };
+    if (record.brief.terminal() || !has_task_event(record, is_report)) return 0;
     for (const auto& [name, task] : record.alloc->task_states())
         for (int i = task.events_size() - 1;
              i >= 0 && task.state() == model::kTaskStateRunning && task.events(i).type() != "Started"; --i)
-            if (task.events(i).display_message().starts_with(model::kRestartHeldPrefix))
-                return std::min(task.events(i).time(), record.brief.modify_time);
+            if (is_report(task.events(i))) return std::min(task.events(i).time(), record.brief.modify_time);
     return 0;
 }
 
@@ -65,8 +68,8 @@ bool has_dropped_events(const AllocRecord& record) {
     });
 }
 
-std::optional<model::JobWait> held_template_change(const State& state, const model::Job& job,
-                                                   const model::TaskGroup& group, TrackedTime& time) {
+std::optional<JobBlocker> held_template_change(const State& state, const model::Job& job,
+                                               const model::TaskGroup& group, TrackedTime& time) {
     if (!has_templates(group)) return {};
     auto allocs = state.job_allocs(job.namespace_(), job.id());
     std::erase_if(allocs, [&](const AllocPtr& one) { return one->alloc.task_group() != group.name(); });
@@ -96,8 +99,8 @@ std::optional<model::JobWait> held_template_change(const State& state, const mod
 }
 
 // Reports a drain that has moved none of the group's allocations for a minute.
-std::optional<model::JobWait> held_drain(const State& state, const model::Job& job,
-                                         const model::TaskGroup& group, TrackedTime& time) {
+std::optional<JobBlocker> held_drain(const State& state, const model::Job& job, const model::TaskGroup& group,
+                                     TrackedTime& time) {
     int64_t last_placed = 0;
     AllocPtr draining;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
@@ -153,8 +156,8 @@ UpdateOutlook update_outlook(const State& state, const model::Deployment& deploy
     return {.refusal = budget.check(*outdated.front())};
 }
 
-std::vector<model::JobWait> stop_waits(const State& state, const model::Job& job, TrackedTime& time) {
-    std::vector<model::JobWait> waits;
+std::vector<JobBlocker> stop_waits(const State& state, const model::Job& job, TrackedTime& time) {
+    std::vector<JobBlocker> waits;
     if (model::runs_to_completion(job.type())) return waits;
     for (const auto find : {held_deployment, held_template_change, held_drain})
         for (const auto& group : job.task_groups())
