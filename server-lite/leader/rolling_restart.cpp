@@ -6,7 +6,6 @@
 #include "model/template_restart.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/job_health.h"
 #include "server-lite/state/serving.h"
 #include "server-lite/state/stop_budget.h"
 

@@ -8,7 +8,7 @@
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/drains.h"
-#include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/placement_obstacles.h"
 #include "server-lite/state/serving.h"
 
 namespace drover::server {

@@ -4,7 +4,7 @@
 #include "model/csi.h"
 #include "model/status.h"
 #include "model/volumes.h"
-#include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/placement_obstacles.h"
 
 namespace drover::server {
 

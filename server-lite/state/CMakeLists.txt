@@ -2,6 +2,7 @@
 drover_server_module(
   SRCS
     accounting.cpp
+    alloc_failure.cpp
     alloc_record.cpp
     attempts.cpp
     canaries.cpp
@@ -19,6 +20,7 @@ drover_server_module(
     namespaces.cpp
     node_pools.cpp
     packed_tasks.cpp
+    placement_obstacles.cpp
     removals.cpp
     request_mix.cpp
     restore.cpp

@@ -26,14 +26,4 @@ JobBlocker diagnose_job(const State& state, const model::Job& job, const model::
 // Returns the latest task failure among a deployment's allocations, or else a failed placement.
 JobBlocker diagnose_deployment(const State& state, const model::Deployment& deployment);
 
-// Begins the shortage of a sticky volume whose data is elsewhere.
-inline constexpr std::string_view kClaimedElsewhere = "claimed on another node,";
-// Summarizes why a placement failed.
-std::string placement_obstacles(const model::AllocationMetric& metric);
-
-// Returns the text as one line of limited length.
-std::string summary_line(std::string_view text);
-// Explains why an allocation failed or restarts.
-JobBlocker diagnose_alloc(const AllocRecord& record);
-
 }  // namespace drover::server

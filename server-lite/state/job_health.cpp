@@ -8,8 +8,8 @@
 #include "model/status.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
-#include "server-lite/state/packed_tasks.h"
 #include "server-lite/state/runs.h"
+#include "server-lite/state/serving.h"
 #include "server-lite/state/stop_budget.h"
 
 namespace drover::server {
@@ -143,24 +143,6 @@ model::JobHealth own_health(const State& state, const model::Job& job, bool defe
 }
 
 }  // namespace
-
-bool awaits_restart(const model::TaskState& task) {
-    if (task.state() != model::kTaskStatePending) return false;
-    for (int i = task.events_size() - 1; i >= 0 && task.events(i).type() != "Started"; --i)
-        if (task.events(i).type() == "Restarting") return task.events(i).start_delay() > 0;
-    return false;
-}
-
-bool awaits_restart(const AllocRecord& record) {
-    // This runs for every allocation when jobs are listed, so it parses only those that may be restarting.
-    const auto is_restart = [](const PackedEvent& event) { return event.type() == "Restarting"; };
-    if (record.brief.terminal() || !has_task_in_state(record, model::kTaskStatePending) ||
-        !has_task_event(record, is_restart))
-        return false;
-    const auto& tasks = record.alloc->task_states();
-    return std::any_of(tasks.begin(), tasks.end(),
-                       [](const auto& task) { return awaits_restart(task.second); });
-}
 
 std::vector<ServicePtr> failing_services(const State& state, const model::Job& job) {
     std::vector<ServicePtr> failing;

@@ -10,9 +10,6 @@ inline bool is_impaired(std::string_view status) {
     return status == "failed" || status == "degraded";
 }
 
-// Returns true if a task has failed, and waits for its restart delay to pass.
-bool awaits_restart(const model::TaskState& task);
-bool awaits_restart(const AllocRecord& record);
 // Returns the services of the job's current allocations that have a critical check.
 std::vector<ServicePtr> failing_services(const State& state, const model::Job& job);
 

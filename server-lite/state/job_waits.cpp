@@ -5,6 +5,7 @@
 #include "model/dependencies.h"
 #include "model/status.h"
 #include "model/template_errors.h"
+#include "server-lite/state/alloc_failure.h"
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/packed_tasks.h"

@@ -10,7 +10,7 @@
 #include "model/run_usage.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/alloc_failure.h"
 #include "server-lite/state/legacy/derived_results.h"
 #include "server-lite/state/request_mix.h"
 #include "server-lite/state/run_slots.h"
@@ -220,10 +220,6 @@ class RunBuilder {
 };
 
 }  // namespace
-
-bool is_run(const model::Job& job) {
-    return model::runs_to_completion(job.type()) && !model::is_periodic(job) && !model::is_parameterized(job);
-}
 
 bool has_init_task(const model::Job& job, std::string_view group) {
     const auto* found = model::find_group(job, group);

@@ -5,13 +5,12 @@
 #pragma once
 #include <functional>
 
+#include "server-lite/state/job_kind.h"
 #include "server-lite/state/run_results.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
-// Returns true for a batch or sysbatch job that runs itself, instead of launching children.
-bool is_run(const model::Job& job);
 // Returns true if a task of the group has an `init` block.
 bool has_init_task(const model::Job& job, std::string_view group);
 // Returns how many run numbers a new job takes: one for each index of an array.

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "model/wire_fields.h"
+#include "server-lite/state/packed_tasks.h"
 
 namespace drover::server {
 namespace {
@@ -145,6 +146,24 @@ bool is_paused(const model::Allocation& alloc) {
     return !model::terminal(alloc) && std::ranges::any_of(alloc.task_states(), [](const auto& task) {
         return model::is_pause(task.second.paused());
     });
+}
+
+bool awaits_restart(const model::TaskState& task) {
+    if (task.state() != model::kTaskStatePending) return false;
+    for (int i = task.events_size() - 1; i >= 0 && task.events(i).type() != "Started"; --i)
+        if (task.events(i).type() == "Restarting") return task.events(i).start_delay() > 0;
+    return false;
+}
+
+bool awaits_restart(const AllocRecord& record) {
+    // This runs for every allocation when jobs are listed, so it parses only those that may be restarting.
+    const auto is_restart = [](const PackedEvent& event) { return event.type() == "Restarting"; };
+    if (record.brief.terminal() || !has_task_in_state(record, model::kTaskStatePending) ||
+        !has_task_event(record, is_restart))
+        return false;
+    const auto& tasks = record.alloc->task_states();
+    return std::any_of(tasks.begin(), tasks.end(),
+                       [](const auto& task) { return awaits_restart(task.second); });
 }
 
 bool started_after_failure(const model::Allocation& alloc) {

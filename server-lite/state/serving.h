@@ -10,6 +10,9 @@ bool is_serving(const State& state, const AllocRecord& record);
 // Returns true if, in addition, all its other tasks run or have finished.
 bool is_fully_up(const State& state, const AllocRecord& record);
 bool is_paused(const model::Allocation& alloc);
+// Returns true if a task has failed, and waits for its restart delay to pass.
+bool awaits_restart(const model::TaskState& task);
+bool awaits_restart(const AllocRecord& record);
 // Returns whether a task's latest start follows a failure, of its own or, until this allocation has
 // become healthy, of the previous one.
 bool started_after_failure(const model::Allocation& alloc);

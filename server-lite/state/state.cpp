@@ -4,7 +4,7 @@
 #include "model/gangs.h"
 #include "model/held_ports.h"
 #include "model/status.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/state/job_kind.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {

@@ -6,7 +6,6 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/state/canaries.h"
-#include "server-lite/state/job_health.h"
 #include "server-lite/state/serving.h"
 
 namespace drover::server {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Job health (state/job_health.h), as the job list and the list of problems report it.
+// Job health (job_health.h), as the job list and the list of problems report it.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "proto/cluster/health.pb.h"
 #include "proto/cluster/rollouts.pb.h"
-#include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/alloc_failure.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {

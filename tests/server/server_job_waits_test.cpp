@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a job waits for (state/job_waits.h), as the job list and the list of problems report it.
+// What a job waits for (job_waits.h), as the job list and the list of problems report it.
 #include <gtest/gtest.h>
 
 #include "proto/cluster/health.pb.h"

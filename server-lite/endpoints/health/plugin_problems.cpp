@@ -3,7 +3,7 @@
 
 #include "base/uuid.h"
 #include "model/status.h"
-#include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/alloc_failure.h"
 
 namespace drover::server {
 namespace {

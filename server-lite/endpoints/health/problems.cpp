@@ -16,6 +16,7 @@
 #include "server-lite/scheduler/avoided_nodes.h"
 #include "server-lite/scheduler/drain_plan.h"
 #include "server-lite/scheduler/job_blockers.h"
+#include "server-lite/state/alloc_failure.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"

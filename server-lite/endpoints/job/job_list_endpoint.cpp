@@ -3,6 +3,7 @@
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/job_blockers.h"
+#include "server-lite/state/alloc_failure.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
 

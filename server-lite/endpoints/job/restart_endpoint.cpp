@@ -4,8 +4,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/leader/rolling_restart.h"
-#include "server-lite/state/job_diagnosis.h"
-#include "server-lite/state/job_health.h"
+#include "server-lite/state/alloc_failure.h"
 #include "server-lite/state/serving.h"
 
 namespace drover::server {
