@@ -93,8 +93,7 @@ void judge_gang(const model::GangPolicy& policy, const GangSlots& members) {
 
 }  // namespace
 
-RunSlots judge_slots(const RunInput& in) {
-    const RunResults results(in.summary.progress());
+RunSlots judge_slots(const RunInput& in, const RunResults& results) {
     auto slots = collect_attempts(in, results);
     for (const auto& group : in.job.task_groups())
         for (int64_t index = 0; auto& slot : slots[group.name()]) {

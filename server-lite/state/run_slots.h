@@ -34,8 +34,8 @@ struct RunInput {
     bool ended, stopped;
 };
 
-// Judges all indexes by the results in the summary.
-RunSlots judge_slots(const RunInput& in);
+// Judges all indexes by their stored results. The slots' statuses point into `results`.
+RunSlots judge_slots(const RunInput& in, const RunResults& results);
 
 // Returns when the allocation's last task ended. Its modify time does not tell, because stopping a job also
 // modifies the allocations that finished long before.

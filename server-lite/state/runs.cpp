@@ -29,7 +29,7 @@ double requested_gpus(const model::TaskGroup& group) {
     return gpus;
 }
 
-// Adds the size and the resources of the first group, as the queue shows them.
+// Adds the job's name and number, and what its first group requests.
 void describe_request(const RunInput& in, model::Run& run) {
     if (in.job.task_groups().empty()) return;
     const auto& group = in.job.task_groups(0);
@@ -264,7 +264,8 @@ model::Run run_of(const State& state, const model::Job& job, const model::JobSum
                       .ended = options.purged || has_ended(state, job),
                       .stopped = options.purged || job.stop()};
     if (!in.summary.has_progress()) return RunBuilder(in, legacy::judge_slots(in)).build();
-    auto run = RunBuilder(in, judge_slots(in)).build();
+    const RunResults results(in.summary.progress());
+    auto run = RunBuilder(in, judge_slots(in, results)).build();
     describe_request(in, run);
     return run;
 }
