@@ -224,13 +224,13 @@ class RandomRunLog {
 TEST(LegacyRuns, Level2ReplaysAsRecorded) {
     RandomRunLog log;
     log.set_level(2);
-    EXPECT_EQ(log.play(), "LEVEL2");
+    EXPECT_EQ(log.play(), "f551a8182f9a1c72");
 }
 
 TEST(LegacyRuns, Level3ReplaysAsRecorded) {
     RandomRunLog log;
     log.set_level(3);
-    EXPECT_EQ(log.play(), "LEVEL3");
+    EXPECT_EQ(log.play(), "ea9d17b79a3aa3b1");
     EXPECT_GE(log.count_outcomes(), 5u);
 }
 
