@@ -17,8 +17,8 @@
 #include "server-lite/scheduler/quota_headroom.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/dependencies.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/run_results.h"
 
 namespace drover::server {
 

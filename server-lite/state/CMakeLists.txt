@@ -2,6 +2,7 @@
 drover_server_module(
   SRCS
     accounting.cpp
+    alloc_failure.cpp
     alloc_record.cpp
     attempts.cpp
     canaries.cpp
@@ -14,14 +15,17 @@ drover_server_module(
     job_diagnosis.cpp
     job_health.cpp
     job_waits.cpp
+    legacy/derived_results.cpp
     log_identity.cpp
     namespaces.cpp
     node_pools.cpp
     packed_tasks.cpp
+    placement_obstacles.cpp
     removals.cpp
     request_mix.cpp
     restore.cpp
     run_results.cpp
+    run_slots.cpp
     runs.cpp
     scores.cpp
     service_replicas.cpp

@@ -5,7 +5,6 @@
 
 namespace drover::server {
 
-inline constexpr uint32_t kRestoreProtocolLevel = 3;
 inline constexpr std::string_view kTriggerRestore = "snapshot-restore";
 
 // Returns the lowest index for a state that is restored at the Unix time `now`. The clock advances it faster

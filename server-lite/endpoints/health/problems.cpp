@@ -16,6 +16,7 @@
 #include "server-lite/scheduler/avoided_nodes.h"
 #include "server-lite/scheduler/drain_plan.h"
 #include "server-lite/scheduler/job_blockers.h"
+#include "server-lite/state/alloc_failure.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
@@ -389,7 +390,7 @@ void add_membership_problems(const State& current, const std::string& region,
                  "cluster "
                  "federate` in both regions. Error: " +
                      error);
-    if (state::feature_level(current) < kMachineIdentityLevel) return;
+    if (!has(current, Feature::MachineIdentity)) return;
     for (const auto& machine : unnamed_servers(current))
         if (std::ranges::find(peers, machine->server_id(), &raft::Peer::id) == peers.end())
             ProblemSubject(out, machine->name())
