@@ -135,13 +135,14 @@ void ServerChannel::call(const google::protobuf::MethodDescriptor& method,
             if (const auto open = weak.lock()) open->context.TryCancel();
         });
     const auto stub = this->stub();
-    stub->generic.UnaryCall(
-        &call->context, fmt::format("/{}/{}", method.service()->full_name(), method.name()),
-        grpc::StubOptions(), &call->request, &call->response,
-        [call, stub, &method](const grpc::Status& status) {
-            if (status.ok()) return call->done(from_buffer(call->response, *method.output_type()));
-            call->done(call_error(status));
-        });
+    stub->generic.UnaryCall(&call->context,
+                            fmt::format("/{}/{}", method.service()->full_name(), method.name()),
+                            grpc::StubOptions(), &call->request, &call->response,
+                            [call, stub, &method](const grpc::Status& status) {
+                                if (status.ok())
+                                    return call->done(from_buffer(call->response, *method.output_type()));
+                                call->done(call_error(status));
+                            });
 }
 
 }  // namespace drover::ports

@@ -5,8 +5,8 @@
 #include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/state/feature_level.h"
 #include "model/wire_fields.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {

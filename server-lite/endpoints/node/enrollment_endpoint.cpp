@@ -90,7 +90,8 @@ Result<cluster::CreateJoinTokenResponse> new_join_token(const Replica& replica,
     const auto state = replica.store.snapshot();
     DROVER_TRY(const auto ca, require_ca(*state));
     if (r.role() == tls::kRegionRole && !names_machines(*state))
-        return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel, "federation needs feature level {}: upgrade all servers",
+        return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
+                          "federation needs feature level {}: upgrade all servers",
                           level_of(Feature::MachineIdentity));
     if (const auto authoritative = replica.authoritative_region();
         r.role() == tls::kRegionRole && !authoritative.empty() && authoritative != replica.region)
