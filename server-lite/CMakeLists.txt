@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 find_package(ZLIB REQUIRED)
-set(modules runtime log state fsm scheduler telemetry replica broker membership keyring ca auth admission backup leader workers rpc endpoints)
+set(modules runtime log state serving runs fsm scheduler diagnosis telemetry replica broker membership keyring ca auth admission backup leader workers rpc endpoints)
 set(libraries ${DROVER_ALLOWED_server-lite})
 list(FILTER libraries EXCLUDE REGEX "^\\.")
 
@@ -79,7 +79,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation http
     scheduler/multiregion_test.cpp
     scheduler/node_cache_test.cpp
     scheduler/node_ranking_test.cpp
-    scheduler/unmet_test.cpp
+    diagnosis/unmet_test.cpp
     state/alloc_record_test.cpp
     state/table_test.cpp
     state/tables_test.cpp

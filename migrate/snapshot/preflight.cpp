@@ -10,7 +10,7 @@
 #include "model/status.h"
 #include "model/template_restart.h"
 #include "model/validate.h"
-#include "server-lite/state/canaries.h"
+#include "server-lite/serving/canaries.h"
 
 namespace drover::migrate {
 namespace {

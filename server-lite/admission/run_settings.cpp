@@ -6,8 +6,8 @@
 #include "model/image_tasks.h"
 #include "model/status.h"
 #include "server-lite/admission/limits.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server::admission {
 namespace {

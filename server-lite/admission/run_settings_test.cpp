@@ -5,8 +5,8 @@
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server::admission {
 namespace {

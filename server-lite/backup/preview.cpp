@@ -7,9 +7,9 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_restore.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/namespaces.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {

@@ -7,10 +7,10 @@
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/broker/fair_share.h"
 #include "server-lite/broker/forecast_changes.h"
+#include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
-#include "server-lite/state/dependencies.h"
 
 namespace drover::server {
 namespace {

@@ -3,11 +3,11 @@
 
 #include "model/status.h"
 #include "server-lite/broker/fair_share.h"
+#include "server-lite/diagnosis/job_blockers.h"
+#include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/forecast.h"
-#include "server-lite/scheduler/job_blockers.h"
 #include "server-lite/state/accounting.h"
-#include "server-lite/state/dependencies.h"
 
 namespace drover::server {
 namespace {

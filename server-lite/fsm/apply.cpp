@@ -11,10 +11,10 @@
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/fsm/ledger.h"
 #include "server-lite/fsm/legacy/run_commands.h"
-#include "server-lite/state/dependencies.h"
+#include "server-lite/runs/dependencies.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/request_limits.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 

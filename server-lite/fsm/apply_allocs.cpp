@@ -6,10 +6,10 @@
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/fsm/legacy/run_commands.h"
-#include "server-lite/state/attempts.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/run_results.h"
+#include "server-lite/serving/stop_budget.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/run_results.h"
-#include "server-lite/state/stop_budget.h"
 
 namespace drover::server {
 namespace {

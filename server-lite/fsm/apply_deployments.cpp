@@ -5,7 +5,7 @@
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
-#include "server-lite/state/canaries.h"
+#include "server-lite/serving/canaries.h"
 
 namespace drover::server {
 namespace {

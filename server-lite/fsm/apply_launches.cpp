@@ -4,8 +4,8 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {

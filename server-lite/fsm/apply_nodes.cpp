@@ -3,7 +3,7 @@
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/apply_restore.h"
-#include "server-lite/state/attempts.h"
+#include "server-lite/runs/attempts.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {

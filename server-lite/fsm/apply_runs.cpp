@@ -9,8 +9,8 @@
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/legacy/run_commands.h"
 #include "server-lite/fsm/run_changes.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {

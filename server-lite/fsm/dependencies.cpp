@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves dependencies between jobs. The log entry that ends a job also releases or skips its dependents, so
 // neither a leader change nor garbage collection can come in between.
-#include "server-lite/state/dependencies.h"
+#include "server-lite/runs/dependencies.h"
 
 #include "base/hex.h"
 #include "crypto/digest.h"

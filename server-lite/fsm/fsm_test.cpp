@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/apply.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/runs.h"
 
 namespace drover::server {
 namespace {

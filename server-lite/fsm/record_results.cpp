@@ -2,9 +2,9 @@
 // Stores an index's result in the log entry that decides it.
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
-#include "server-lite/state/attempts.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 

@@ -5,7 +5,7 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/runs.h"
 
 namespace drover::server {
 namespace {

@@ -2,10 +2,10 @@
 #include "server-lite/fsm/snapshot.h"
 
 #include "proto/raft/snapshot.pb.h"
-#include "server-lite/state/dependencies.h"
+#include "server-lite/runs/dependencies.h"
+#include "server-lite/serving/service_replicas.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/request_mix.h"
-#include "server-lite/state/service_replicas.h"
 
 namespace drover::server {
 namespace {

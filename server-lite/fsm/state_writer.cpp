@@ -3,14 +3,14 @@
 
 #include "model/dependencies.h"
 #include "model/status.h"
-#include "server-lite/state/attempts.h"
-#include "server-lite/state/canaries.h"
-#include "server-lite/state/dependencies.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/dependencies.h"
+#include "server-lite/runs/runs.h"
+#include "server-lite/serving/canaries.h"
+#include "server-lite/serving/service_replicas.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/log_identity.h"
 #include "server-lite/state/request_mix.h"
-#include "server-lite/state/runs.h"
-#include "server-lite/state/service_replicas.h"
 
 namespace drover::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <google/protobuf/util/message_differencer.h>
 #include <gtest/gtest.h>
 
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/runs.h"
 
 namespace drover::server {
 namespace {

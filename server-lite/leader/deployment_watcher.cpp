@@ -7,14 +7,14 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/diagnosis/stop_waits.h"
 #include "server-lite/replica/new_evals.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/state/attempts.h"
-#include "server-lite/state/canaries.h"
-#include "server-lite/state/dependencies.h"
+#include "server-lite/serving/canaries.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/stop_waits.h"
 
 namespace drover::server {
 namespace {

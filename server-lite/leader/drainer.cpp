@@ -9,7 +9,7 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/drain_plan.h"
-#include "server-lite/state/drains.h"
+#include "server-lite/serving/drains.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
 

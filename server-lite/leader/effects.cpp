@@ -3,7 +3,7 @@
 
 #include "model/status.h"
 #include "model/volumes.h"
-#include "server-lite/state/service_replicas.h"
+#include "server-lite/serving/service_replicas.h"
 
 namespace drover::server {
 namespace {

@@ -10,8 +10,8 @@
 #include "server-lite/leader/restart_event.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/serving/silent_services.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/silent_services.h"
 
 namespace drover::server {
 namespace {

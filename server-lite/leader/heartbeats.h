@@ -63,7 +63,7 @@ class Heartbeats final : public Duty {
         Cause cause = Cause::Other;
         int64_t due = 0;               // when the heartbeat's successor was due
         int restarts = 0;              // after suspensions and clock steps
-        bool services_marked = false;  // see server-lite/state/silent_services.h
+        bool services_marked = false;  // see server-lite/serving/silent_services.h
     };
     // Returns the heartbeat TTL without random jitter, which can up to double it. The caller must hold
     // `mutex_`.

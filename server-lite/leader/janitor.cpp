@@ -6,13 +6,13 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/fsm/ledger.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"
 #include "server-lite/scheduler/volume_match.h"
-#include "server-lite/state/attempts.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {

@@ -7,7 +7,7 @@
 #include "server-lite/leader/deployment_watcher.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/multiregion.h"
-#include "server-lite/state/canaries.h"
+#include "server-lite/serving/canaries.h"
 
 namespace drover::server {
 namespace {

@@ -4,10 +4,10 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "model/template_restart.h"
-#include "server-lite/state/dependencies.h"
+#include "server-lite/runs/dependencies.h"
+#include "server-lite/serving/serving.h"
+#include "server-lite/serving/stop_budget.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/serving.h"
-#include "server-lite/state/stop_budget.h"
 
 namespace drover::server {
 namespace {

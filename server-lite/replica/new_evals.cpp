@@ -2,9 +2,9 @@
 #include "server-lite/replica/new_evals.h"
 
 #include "model/status.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/state/pending_eval.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 

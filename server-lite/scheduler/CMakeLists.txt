@@ -28,7 +28,6 @@ drover_server_module(LIBS re2
     handover.cpp
     hardware.cpp
     hardware_offer.cpp
-    job_blockers.cpp
     kept_capacity.cpp
     limit_raise.cpp
     locality.cpp
@@ -41,6 +40,7 @@ drover_server_module(LIBS re2
     node_selector.cpp
     oversize.cpp
     place.cpp
+    placement_obstacles.cpp
     placement_quota.cpp
     preempt.cpp
     prefetch.cpp
@@ -63,7 +63,6 @@ drover_server_module(LIBS re2
     shortage_explainer.cpp
     spread.cpp
     system.cpp
-    unmet.cpp
     version.cpp
     version_placers.cpp
     volume_match.cpp

@@ -3,8 +3,8 @@
 
 #include "base/clock.h"
 #include "model/status.h"
+#include "server-lite/runs/attempts.h"
 #include "server-lite/scheduler/fallback.h"
-#include "server-lite/state/attempts.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {

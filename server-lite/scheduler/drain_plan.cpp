@@ -4,12 +4,12 @@
 #include "model/node_faults.h"
 #include "model/status.h"
 #include "model/template_errors.h"
+#include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/placement_obstacles.h"
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/state/dependencies.h"
-#include "server-lite/state/drains.h"
-#include "server-lite/state/placement_obstacles.h"
-#include "server-lite/state/serving.h"
+#include "server-lite/serving/drains.h"
+#include "server-lite/serving/serving.h"
 
 namespace drover::server {
 namespace {

@@ -3,8 +3,8 @@
 
 #include "model/job_compare.h"
 #include "model/status.h"
+#include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {

@@ -7,9 +7,9 @@
 #include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/state/attempts.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/run_results.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/run_results.h"
 
 namespace drover::server::detail {
 namespace {

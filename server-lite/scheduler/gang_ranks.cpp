@@ -4,8 +4,8 @@
 #include <google/protobuf/util/message_differencer.h>
 
 #include "model/status.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/constraints.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server::detail {
 namespace {

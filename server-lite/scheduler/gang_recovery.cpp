@@ -7,13 +7,13 @@
 #include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/run_results.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/gang_end.h"
 #include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/run_controls.h"
-#include "server-lite/state/attempts.h"
-#include "server-lite/state/run_results.h"
 
 namespace drover::server::detail {
 namespace {

@@ -5,9 +5,9 @@
 #include "model/status.h"
 #include "model/volumes.h"
 #include "model/wire_fields.h"
+#include "server-lite/runs/attempts.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/state/attempts.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
 

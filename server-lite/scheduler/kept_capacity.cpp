@@ -6,7 +6,7 @@
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/scheduler/quota_headroom.h"
-#include "server-lite/state/stop_budget.h"
+#include "server-lite/serving/stop_budget.h"
 
 namespace drover::server {
 namespace {

@@ -4,7 +4,7 @@
 #include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/scheduler/preempt.h"
-#include "server-lite/state/drains.h"
+#include "server-lite/serving/drains.h"
 
 namespace drover::server {
 namespace {

@@ -4,12 +4,12 @@
 #include "model/endings.h"
 #include "model/job_compare.h"
 #include "model/status.h"
+#include "server-lite/runs/attempts.h"
 #include "server-lite/scheduler/alloc_names.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/gang_end.h"
 #include "server-lite/scheduler/run_controls.h"
-#include "server-lite/state/attempts.h"
 
 namespace drover::server {
 namespace {

@@ -3,7 +3,7 @@
 
 #include "model/job_compare.h"
 #include "model/status.h"
-#include "server-lite/state/canaries.h"
+#include "server-lite/serving/canaries.h"
 
 namespace drover::server {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/scheduler/place.h"
-#include "server-lite/state/stop_budget.h"
+#include "server-lite/serving/stop_budget.h"
 
 namespace drover::server {
 

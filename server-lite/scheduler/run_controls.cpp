@@ -6,11 +6,11 @@
 #include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/run_results.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/disconnect.h"
-#include "server-lite/state/attempts.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/run_results.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace detail {

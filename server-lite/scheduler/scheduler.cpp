@@ -7,6 +7,7 @@
 #include "model/endings.h"
 #include "model/shortages.h"
 #include "model/status.h"
+#include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/forecast.h"
@@ -16,7 +17,6 @@
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/quota_headroom.h"
 #include "server-lite/scheduler/reconcile.h"
-#include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
 

@@ -7,6 +7,9 @@
 #include "model/job_compare.h"
 #include "model/shortages.h"
 #include "model/status.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/run_results.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/feasible.h"
@@ -16,9 +19,6 @@
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
 #include "server-lite/scheduler/volume_match.h"
-#include "server-lite/state/attempts.h"
-#include "server-lite/state/run_results.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server::detail {
 namespace {

@@ -2,39 +2,21 @@
 drover_server_module(
   SRCS
     accounting.cpp
-    alloc_failure.cpp
     alloc_record.cpp
-    attempts.cpp
-    canaries.cpp
     changed_jobs.cpp
     csi_plugins.cpp
-    dependencies.cpp
-    drains.cpp
     history.cpp
     indexes.cpp
-    job_diagnosis.cpp
-    job_health.cpp
-    job_waits.cpp
-    legacy/derived_results.cpp
     log_identity.cpp
     namespaces.cpp
     node_pools.cpp
     packed_tasks.cpp
-    placement_obstacles.cpp
     removals.cpp
     request_mix.cpp
     restore.cpp
-    run_results.cpp
-    run_slots.cpp
-    runs.cpp
     scores.cpp
-    service_replicas.cpp
-    serving.cpp
-    silent_services.cpp
     state.cpp
     state_store.cpp
-    stop_budget.cpp
-    stop_waits.cpp
     table_tree.cpp
     usage_report.cpp
     usage_series.cpp

@@ -4,8 +4,8 @@
 
 #include <random>
 
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/csi_plugins.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {

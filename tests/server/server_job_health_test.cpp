@@ -5,7 +5,7 @@
 
 #include "proto/cluster/health.pb.h"
 #include "proto/cluster/rollouts.pb.h"
-#include "server-lite/state/alloc_failure.h"
+#include "server-lite/runs/alloc_failure.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {

@@ -6,7 +6,7 @@
 #include "model/status.h"
 #include "proto/cluster/health.pb.h"
 #include "proto/cluster/runs.pb.h"
-#include "server-lite/state/attempts.h"
+#include "server-lite/runs/attempts.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {

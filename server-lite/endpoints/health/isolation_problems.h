@@ -3,8 +3,8 @@
 #pragma once
 #include <functional>
 
+#include "server-lite/diagnosis/tracked_time.h"
 #include "server-lite/endpoints/health/problems.h"
-#include "server-lite/state/tracked_time.h"
 
 namespace drover::server {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/endpoints/health/job_problem_index.h"
 
-#include "server-lite/scheduler/job_blockers.h"
+#include "server-lite/diagnosis/job_blockers.h"
 
 namespace drover::server {
 

@@ -3,7 +3,7 @@
 
 #include "base/uuid.h"
 #include "model/status.h"
-#include "server-lite/state/alloc_failure.h"
+#include "server-lite/runs/alloc_failure.h"
 
 namespace drover::server {
 namespace {

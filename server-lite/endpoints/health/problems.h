@@ -3,8 +3,8 @@
 #pragma once
 #include "proto/cluster/health.pb.h"
 #include "proto/cluster/operator.pb.h"
+#include "server-lite/diagnosis/tracked_time.h"
 #include "server-lite/leader/heartbeats.h"
-#include "server-lite/state/tracked_time.h"
 
 namespace drover::server {
 

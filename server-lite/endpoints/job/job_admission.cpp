@@ -11,16 +11,16 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/admission/run_settings.h"
+#include "server-lite/diagnosis/unmet.h"
 #include "server-lite/endpoints/acl/default_identities.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/nomad_defaults.h"
 #include "server-lite/endpoints/job/run_notes.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
-#include "server-lite/scheduler/unmet.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {

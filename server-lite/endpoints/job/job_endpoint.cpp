@@ -21,9 +21,9 @@
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/write_result.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/runtime/shutdown_error.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The lists of the Job service.
 #include "model/status.h"
+#include "server-lite/diagnosis/job_blockers.h"
+#include "server-lite/diagnosis/job_diagnosis.h"
+#include "server-lite/diagnosis/job_health.h"
 #include "server-lite/endpoints/common.h"
-#include "server-lite/scheduler/job_blockers.h"
-#include "server-lite/state/alloc_failure.h"
-#include "server-lite/state/job_diagnosis.h"
-#include "server-lite/state/job_health.h"
+#include "server-lite/runs/alloc_failure.h"
 
 namespace drover::server {
 namespace {

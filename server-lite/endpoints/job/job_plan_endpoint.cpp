@@ -11,15 +11,15 @@
 #include "server-lite/admission/enforce.h"
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/broker/queue_report.h"
+#include "server-lite/diagnosis/unmet.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/limit_raise_check.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
-#include "server-lite/scheduler/unmet.h"
-#include "server-lite/state/dependencies.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {

@@ -4,8 +4,8 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/leader/rolling_restart.h"
-#include "server-lite/state/alloc_failure.h"
-#include "server-lite/state/serving.h"
+#include "server-lite/runs/alloc_failure.h"
+#include "server-lite/serving/serving.h"
 
 namespace drover::server {
 namespace {

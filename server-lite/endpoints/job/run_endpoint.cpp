@@ -15,12 +15,12 @@
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/run_names.h"
 #include "server-lite/rpc/ordered_list.h"
+#include "server-lite/runs/run_results.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/run_results.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {

@@ -5,7 +5,7 @@
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/keyring/keyring.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/runs.h"
 
 namespace drover::server {
 namespace {

@@ -4,7 +4,7 @@
 #include <set>
 
 #include "base/strings.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/runs.h"
 
 namespace drover::server {
 namespace {

@@ -4,7 +4,7 @@
 #include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/runs.h"
 
 namespace drover::server {
 

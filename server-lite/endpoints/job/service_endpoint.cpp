@@ -3,8 +3,8 @@
 #include "model/service_lookup.h"
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/serving/silent_services.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/silent_services.h"
 
 namespace drover::server {
 namespace {

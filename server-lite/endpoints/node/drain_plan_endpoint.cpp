@@ -4,9 +4,9 @@
 #include "proto/cluster/drain_plan.pb.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/drain_plan.h"
-#include "server-lite/state/drains.h"
-#include "server-lite/state/serving.h"
-#include "server-lite/state/stop_budget.h"
+#include "server-lite/serving/drains.h"
+#include "server-lite/serving/serving.h"
+#include "server-lite/serving/stop_budget.h"
 
 namespace drover::server {
 namespace {

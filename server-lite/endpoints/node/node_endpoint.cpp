@@ -19,9 +19,9 @@
 #include "server-lite/leader/restore_watcher.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/serving/silent_services.h"
 #include "server-lite/state/log_identity.h"
 #include "server-lite/state/restore.h"
-#include "server-lite/state/silent_services.h"
 #include "tls/join_token.h"
 
 namespace drover::server {

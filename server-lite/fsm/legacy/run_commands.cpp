@@ -4,9 +4,9 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/run_changes.h"
-#include "server-lite/state/attempts.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
-#include "server-lite/state/runs.h"
 
 namespace drover::server::legacy {
 namespace {

@@ -13,7 +13,7 @@
 #include "model/endings.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/apply.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/runs.h"
 
 namespace drover::server {
 namespace {

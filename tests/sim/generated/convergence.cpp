@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The invariants that hold once all faults are repaired.
 #include "proto/cluster/health.pb.h"
-#include "server-lite/state/dependencies.h"
-#include "server-lite/state/run_results.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/dependencies.h"
+#include "server-lite/runs/run_results.h"
+#include "server-lite/runs/runs.h"
 #include "tests/sim/generated/cluster.h"
 
 namespace drover::server::sim::generated {

@@ -3,7 +3,7 @@
 #include "model/node_faults.h"
 #include "model/runs.h"
 #include "proto/cluster/runs.pb.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/runs.h"
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
 

@@ -6,8 +6,8 @@
 #include "proto/cluster/rollouts.pb.h"
 #include "proto/cluster/runs.pb.h"
 #include "proto/cluster/scaling.pb.h"
-#include "server-lite/state/run_results.h"
-#include "server-lite/state/runs.h"
+#include "server-lite/runs/run_results.h"
+#include "server-lite/runs/runs.h"
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
 

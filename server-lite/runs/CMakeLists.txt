@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_server_module(
+  SRCS
+    alloc_failure.cpp
+    attempts.cpp
+    dependencies.cpp
+    legacy/derived_results.cpp
+    run_results.cpp
+    run_slots.cpp
+    runs.cpp
+)

@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_server_module(
+  SRCS
+    canaries.cpp
+    drains.cpp
+    service_replicas.cpp
+    serving.cpp
+    silent_services.cpp
+    stop_budget.cpp
+)

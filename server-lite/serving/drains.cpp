@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/serving/drains.h"
+
+#include "base/strings.h"
+#include "model/csi.h"
+#include "model/node_faults.h"
+#include "model/status.h"
+
+namespace drover::server {
+
+bool drains_last(const AllocRecord& record) {
+    return record.job->type() == model::kJobTypeSystem ||
+           model::runs_csi_node_plugin(*record.job, record.alloc->task_group());
+}
+
+bool stays_on_node(const model::Allocation& alloc) {
+    return !model::terminal(alloc) && !alloc.desired_transition().migrate();
+}
+
+bool has_evacuated_device(const State& state, const AllocRecord& record) {
+    const auto node = state.node(record.brief.node_id);
+    if (is_cut_off(node.get()) || !node->attributes().contains(model::kEvacuatedDevices)) return false;
+    const auto ids = split(node->attributes().at(model::kEvacuatedDevices), ',');
+    for (const auto& [name, task] : record.alloc->allocated_resources().tasks())
+        for (const auto& given : task.devices())
+            if (std::ranges::find_first_of(ids, given.device_ids()) != ids.end()) return true;
+    return false;
+}
+
+}  // namespace drover::server

@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/serving/stop_budget.h"
+
+#include "model/endings.h"
+#include "model/gangs.h"
+#include "model/job_compare.h"
+#include "model/status.h"
+#include "server-lite/serving/canaries.h"
+#include "server-lite/serving/serving.h"
+
+namespace drover::server {
+namespace {
+
+constexpr int64_t kNoStopLimit = INT64_MAX;
+
+int64_t stop_limit(const model::Job& job, const model::TaskGroup& group, StopOperation::Kind kind) {
+    // Such a gang is a single replica.
+    if (model::runs_to_completion(job.type()) || model::recovers_together(job, group.name()))
+        return kNoStopLimit;
+    if (kind == StopOperation::Drain)
+        return group.has_migrate() ? group.migrate().max_parallel() : kNoStopLimit;
+    if (group.update().max_parallel() > 0) return group.update().max_parallel();
+    return kind == StopOperation::Restart ? 1 : kNoStopLimit;
+}
+
+// Returns true if a task is paused, restarting, failed or not started yet. It may be the one that serves.
+bool has_task_down(const AllocRecord& record) {
+    const auto& states = record.alloc->task_states();
+    const auto is_pending = [&](const model::Task& task) {
+        const auto found = states.find(task.name());
+        return task.lifecycle().hook().empty() && found != states.end() &&
+               found->second.state() == model::kTaskStatePending;
+    };
+    return is_paused(*record.alloc) || awaits_restart(record) ||
+           std::ranges::any_of(model::find_group(*record.job, record.alloc.task_group())->tasks(),
+                               is_pending) ||
+           std::ranges::any_of(states, [](const auto& task) { return task.second.failed(); });
+}
+
+// Returns true for a replacement whose client has yet to report whether it is healthy.
+bool is_untried_replacement(const AllocRecord& record) {
+    if (record.brief.terminal() || record.brief.healthy ||
+        record.brief.client_status == model::kAllocClientUnknown ||
+        record.alloc->previous_allocation().empty() || started_after_failure(*record.alloc))
+        return false;
+    const auto& group = *model::find_group(*record.job, record.alloc.task_group());
+    return record.brief.deployment_id.empty() ? group.has_migrate()
+                                              : group.update().health_check() != "manual";
+}
+
+// Returns true if a deployment has found the allocation unhealthy, or has placed it and got no verdict. An
+// in-place update also clears the verdict, but such an allocation is older than its job version.
+bool lacks_proof_of_health(const AllocRecord& record) {
+    const auto& alloc = record.brief;
+    if (alloc.healthy.has_value()) return !alloc.healthy.value_or(false);
+    return !alloc.deployment_id.empty() && alloc.create_index > record.job->job_modify_index();
+}
+
+}  // namespace
+
+std::string describe(const StopRefusal& refusal) {
+    if (refusal.cause == StopRefusal::LastServing) return "no other allocation is serving reliably";
+    const auto& alloc = refusal.awaited.record->brief;
+    if (refusal.cause == StopRefusal::Unhealthy)
+        return fmt::format("allocation {:.8} is unhealthy", alloc.id);
+    return fmt::format("allocation {:.8} {}, and max_parallel is used up", alloc.id,
+                       alloc.terminal()                    ? "has no replacement yet"
+                       : refusal.awaited.restarted_at != 0 ? "has not recovered from its restart"
+                                                           : "is not healthy yet");
+}
+
+StopBudget::StopBudget(const State& state, const model::Job& job, const model::TaskGroup& group,
+                       StopOperation operation, const std::set<std::string_view>& leaving)
+    : state_(state), operation_(operation), limit_(stop_limit(job, group, operation.kind)) {
+    if (limit_ == kNoStopLimit) return;
+    auto replicas = replicas_of(state, job, group);
+    std::erase_if(replicas, [&](const auto& one) { return leaving.contains(one.record->brief.id); });
+    // Operations that overlap count from the beginning of the earliest.
+    int64_t& began = operation_.began;
+    const auto deployment = state.latest_deployment(job.namespace_(), job.id());
+    const bool deploys = deployment && model::deployment_active(deployment->status()) &&
+                         deployment->job_version() == job.version() &&
+                         deployment->task_groups().contains(group.name());
+    if (deploys) began = std::min(began, deployment->create_time());
+    for (const auto& replica : replicas) {
+        if (replica.restarted_at != 0) began = std::min(began, replica.restarted_at);
+        if (const auto node = state.node(replica.record->brief.node_id); node && node->has_drain_strategy())
+            began = std::min(began, node->drain_strategy().started_at());
+    }
+    for (const auto& replica : replicas) add(replica, group, deploys ? deployment->id() : "");
+    if (operation.kind == StopOperation::Update && group.gang().empty()) limit_unproven(job, group);
+    keeps_one_ = !operation.overdue &&
+                 (model::runs_on_every_node(job.type()) ? std::ssize(replicas) : group.count()) > 1;
+}
+
+void StopBudget::add(const ServiceReplica& replica, const model::TaskGroup& group,
+                     std::string_view deployment_id) {
+    const auto& record = *replica.record;
+    const auto id = record.brief.id;
+    replicas_.emplace(id, replica);
+    if (replica.restarted_at != 0) unavailable_.insert(id);
+    if (replica.restarted_at != 0 || replica.extra || operation_.overdue) return;
+
+    const bool serving = is_serving(state_, record);
+    const bool deploying = !deployment_id.empty() && record.brief.deployment_id == deployment_id &&
+                           !record.brief.healthy.value_or(false);
+    const bool untried = deploying || is_untried_replacement(record);
+    const bool steady = serving && !(started_after_failure(*record.alloc) &&
+                                     min_uptime(*record.alloc, operation_.now) < settle_time(group));
+    if (serving) serving_.insert(id);
+    if (steady && !untried && !has_task_down(record)) proven_.insert(id);
+    if (deploying && record.brief.healthy.has_value()) unhealthy_ = replica;
+
+    // Those that are to be drained must not wait for each other.
+    if (serving && operation_.kind == StopOperation::Drain &&
+        state_.node(record.brief.node_id)->has_drain_strategy())
+        return;
+    if (untried || (!steady && served_until(state_, replica.record) >= operation_.began))
+        unavailable_.insert(id);
+}
+
+// Replicas that are not serving may recover by themselves, as after a restart of their database. Replacing
+// them all with a version that has never worked would make the outage permanent.
+void StopBudget::limit_unproven(const model::Job& job, const model::TaskGroup& group) {
+    std::string_view deployment_id;
+    const auto deployment = state_.latest_deployment(job.namespace_(), job.id());
+    if (deployment && deployment->job_version() == job.version() &&
+        deployment->job_create_index() == job.create_index()) {
+        deployment_id = deployment->id();
+        const auto part = deployment->task_groups().find(group.name());
+        if (deployment->status() == model::kDeploymentSuccessful ||
+            (part != deployment->task_groups().end() &&
+             (part->second.healthy_allocs() > 0 || awaits_promotion(part->second))))
+            return;
+    }
+    limits_unproven_ = true;
+    for (const auto& [id, replica] : replicas_) {
+        const auto& record = *replica.record;
+        if (replica.extra || record.brief.deployment_id.empty() ||
+            record.alloc->previous_allocation().empty())
+            continue;
+        // Scaling during an update creates a version that continues it.
+        const auto is_taken_over = [&] {
+            return !record.brief.terminal() && lacks_proof_of_health(record) &&
+                   model::group_update(*record.job, job, group.name()) == model::GroupUpdate::InPlace;
+        };
+        if (record.brief.deployment_id == deployment_id || is_taken_over()) unproven_.insert(id);
+    }
+}
+
+int64_t StopBudget::remaining_unproven(const AllocRecord& record) const {
+    if (!limits_unproven_ || lacks_proof_of_health(record)) return kNoStopLimit;
+    return limit_ - std::ssize(unproven_);
+}
+
+bool StopBudget::is_free(const AllocRecord& record) const {
+    const bool unseen =
+        !record.brief.terminal() && (record.brief.client_status == model::kAllocClientUnknown ||
+                                     model::awaits_missing_node(*record.alloc));
+    return (!unseen || operation_.kind == StopOperation::Drain) && !is_serving(state_, record);
+}
+
+std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
+    const auto own = replicas_.find(record.brief.id);
+    if (unhealthy_ && operation_.kind == StopOperation::Update)
+        return StopRefusal{StopRefusal::Unhealthy, *unhealthy_};
+    if (remaining_unproven(record) <= 0)
+        return StopRefusal{StopRefusal::BudgetUsed, replicas_.at(*unproven_.begin())};
+    if (own == replicas_.end() || is_free(record)) return {};
+    const auto id = own->first;
+    const auto others_in = [&](const auto& set) { return std::ssize(set) - (set.contains(id) ? 1 : 0); };
+    const auto refuse = [&](StopRefusal::Cause cause) {
+        for (const auto other : unavailable_)
+            if (other != id) return StopRefusal{cause, replicas_.at(other)};
+        for (const auto& [other, replica] : replicas_)
+            if (other != id) return StopRefusal{cause, replica};
+        return StopRefusal{cause, own->second};
+    };
+    if (others_in(unavailable_) >= limit_) return refuse(StopRefusal::BudgetUsed);
+    if (keeps_one_ && !own->second.extra && others_in(proven_.contains(id) ? proven_ : serving_) == 0)
+        return refuse(StopRefusal::LastServing);
+    return {};
+}
+
+void StopBudget::take(const AllocRecord& record) {
+    if (!replicas_.contains(record.brief.id)) return;
+    unavailable_.insert(record.brief.id);
+    unproven_.insert(record.brief.id);
+    serving_.erase(record.brief.id);
+    proven_.erase(record.brief.id);
+}
+
+void StopBudget::sort(std::vector<AllocPtr>& records) const {
+    std::ranges::stable_sort(records, {}, [&](const AllocPtr& one) {
+        const auto id = one->brief.id;
+        const bool may_recover = limits_unproven_ && !serving_.contains(id) && !lacks_proof_of_health(*one);
+        return std::tuple(serving_.contains(id), may_recover, !unavailable_.contains(id),
+                          proven_.contains(id));
+    });
+}
+
+bool awaits_scheduling(const State& state, const model::Job& job) {
+    return std::ranges::any_of(state.job_evals(job.namespace_(), job.id()), [](const EvalPtr& eval) {
+        return eval->status() == model::kEvalStatusPending && eval->wait_until() == 0;
+    });
+}
+
+bool budget_unchanged_since(const State& state, const model::Job& job, uint64_t index) {
+    if (awaits_scheduling(state, job) && !outdated_allocs(state, job).empty()) return false;
+    return std::ranges::none_of(state.job_allocs(job.namespace_(), job.id()), [&](const AllocPtr& record) {
+        return record->brief.modify_index > index &&
+               (record->brief.terminal() || restart_time(*record) != 0 ||
+                record->alloc->desired_transition().migrate());
+    });
+}
+
+}  // namespace drover::server
