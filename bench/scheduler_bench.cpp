@@ -13,7 +13,7 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/testing/testing.h"
 #include "simulator/machine.h"

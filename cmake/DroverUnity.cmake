@@ -4,6 +4,10 @@
 
 # NAME=REGEX, matched against the start of the path; the first match wins. Add a row when a group passes about 40 files.
 set(DROVER_UNITY_GROUPS
+  "hardware=server-lite/scheduler/hardware/"
+  "place=server-lite/scheduler/place/"
+  "quota=server-lite/scheduler/quota/"
+  "reconcile=server-lite/scheduler/reconcile/"
   "hooks=agent/task/hooks/"
   "agent_flags=cli/agent/(agent_flags|config_validate)"
   "plugin_run=cli/plugin/run/"

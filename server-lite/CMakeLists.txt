@@ -71,14 +71,14 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation http
     membership/leader_fault_test.cpp
     rpc/connection_limiter_test.cpp
     rpc/page_test.cpp
-    scheduler/device_match_test.cpp
-    scheduler/feasible_test.cpp
-    scheduler/fit_test.cpp
-    scheduler/fragmentation_test.cpp
-    scheduler/hardware_offer_test.cpp
-    scheduler/multiregion_test.cpp
-    scheduler/node_cache_test.cpp
-    scheduler/node_ranking_test.cpp
+    scheduler/hardware/device_match_test.cpp
+    scheduler/place/feasible_test.cpp
+    scheduler/hardware/fit_test.cpp
+    scheduler/hardware/fragmentation_test.cpp
+    scheduler/hardware/hardware_offer_test.cpp
+    scheduler/reconcile/multiregion_test.cpp
+    scheduler/hardware/node_cache_test.cpp
+    scheduler/place/node_ranking_test.cpp
     diagnosis/unmet_test.cpp
     state/alloc_record_test.cpp
     state/table_test.cpp
@@ -101,7 +101,7 @@ drover_test(NAME server_retries PCH SERVER DEPS server-lite simulation jobspec
 )
 drover_test(NAME server_legacy_runs PCH SERVER DEPS server-lite SRCS fsm/legacy/run_commands_test.cpp)
 drover_test(NAME server_lookups PCH SERVER DEPS server-lite SRCS state/lookups_test.cpp)
-drover_test(NAME server_handover PCH SERVER DEPS server-lite SRCS scheduler/handover_test.cpp)
+drover_test(NAME server_handover PCH SERVER DEPS server-lite SRCS scheduler/reconcile/handover_test.cpp)
 drover_test(NAME server_plugin_versions PCH SERVER DEPS server-lite SRCS endpoints/health/plugin_versions_test.cpp)
 drover_test(NAME server_plugin_problems PCH SERVER DEPS server-lite SRCS endpoints/health/plugin_problems_test.cpp)
 drover_test(NAME server_access PCH SERVER DEPS server-lite SRCS auth/token_resolver_test.cpp)

@@ -10,7 +10,7 @@
 #include "server-lite/membership/gossip/pool.h"
 #include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/rpc/ordered_list.h"
-#include "server-lite/scheduler/version.h"
+#include "server-lite/scheduler/hardware/version.h"
 
 // Delivers a packet as a datagram and as a stream request, then lets the pool act on what it has learned.
 static void deliver(drover::server::gossip::Packet packet) {

@@ -2,7 +2,7 @@
 #include "migrate/snapshot/job_starts.h"
 
 #include "model/status.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/place/feasible.h"
 
 namespace drover::migrate {
 namespace {

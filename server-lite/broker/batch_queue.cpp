@@ -8,9 +8,9 @@
 #include "server-lite/broker/fair_share.h"
 #include "server-lite/broker/forecast_changes.h"
 #include "server-lite/runs/dependencies.h"
-#include "server-lite/scheduler/preempt.h"
-#include "server-lite/scheduler/quota_guarantee.h"
-#include "server-lite/scheduler/quota_headroom.h"
+#include "server-lite/scheduler/quota/preempt.h"
+#include "server-lite/scheduler/quota/quota_guarantee.h"
+#include "server-lite/scheduler/quota/quota_headroom.h"
 
 namespace drover::server {
 namespace {

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/broker/eval_broker.h"
-#include "server-lite/scheduler/quota_headroom.h"
+#include "server-lite/scheduler/quota/quota_headroom.h"
 
 namespace drover::server {
 

@@ -8,8 +8,8 @@
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/replica/replica.h"
-#include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/rollout.h"
+#include "server-lite/scheduler/reconcile/reconcile.h"
+#include "server-lite/scheduler/reconcile/rollout.h"
 
 namespace drover::server {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tells the batch queue when a forecast is out of date, and which other forecasts its renewal affects. Pure.
 #pragma once
-#include "server-lite/scheduler/reservation.h"
+#include "server-lite/scheduler/quota/reservation.h"
 
 namespace drover::server {
 

@@ -6,8 +6,8 @@
 #include <set>
 #include <vector>
 
-#include "server-lite/scheduler/amounts.h"
-#include "server-lite/scheduler/reservation.h"
+#include "server-lite/scheduler/hardware/amounts.h"
+#include "server-lite/scheduler/quota/reservation.h"
 
 namespace drover::server {
 

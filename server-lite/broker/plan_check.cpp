@@ -4,11 +4,11 @@
 #include "model/node_faults.h"
 #include "model/status.h"
 #include "model/volumes.h"
-#include "server-lite/scheduler/disconnect.h"
-#include "server-lite/scheduler/fit.h"
-#include "server-lite/scheduler/kept_capacity.h"
-#include "server-lite/scheduler/quota_guarantee.h"
-#include "server-lite/scheduler/quota_headroom.h"
+#include "server-lite/scheduler/hardware/fit.h"
+#include "server-lite/scheduler/quota/quota_guarantee.h"
+#include "server-lite/scheduler/quota/quota_headroom.h"
+#include "server-lite/scheduler/reconcile/disconnect.h"
+#include "server-lite/scheduler/reconcile/kept_capacity.h"
 
 namespace drover::server {
 namespace {

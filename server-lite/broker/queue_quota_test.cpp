@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests how reservations interact with quota limits, guarantees, raised time limits and job updates.
 #include "model/status.h"
-#include "server-lite/scheduler/limit_raise.h"
+#include "server-lite/scheduler/quota/limit_raise.h"
 #include "server-lite/state/pending_eval.h"
 #include "simulator/replay/queue_fixture.h"
 

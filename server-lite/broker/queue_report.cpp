@@ -5,8 +5,8 @@
 #include "server-lite/broker/fair_share.h"
 #include "server-lite/diagnosis/job_blockers.h"
 #include "server-lite/runs/dependencies.h"
-#include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/forecast.h"
+#include "server-lite/scheduler/reconcile/array.h"
 #include "server-lite/state/accounting.h"
 
 namespace drover::server {

@@ -5,10 +5,10 @@
 #include "base/strings.h"
 #include "model/devices.h"
 #include "model/status.h"
-#include "server-lite/scheduler/device_match.h"
-#include "server-lite/scheduler/feasible.h"
-#include "server-lite/scheduler/hardware_offer.h"
-#include "server-lite/scheduler/volume_match.h"
+#include "server-lite/scheduler/hardware/device_match.h"
+#include "server-lite/scheduler/hardware/hardware_offer.h"
+#include "server-lite/scheduler/place/feasible.h"
+#include "server-lite/scheduler/place/volume_match.h"
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {

@@ -3,8 +3,8 @@
 
 #include <gtest/gtest.h>
 
-#include "server-lite/scheduler/feasible.h"
-#include "server-lite/scheduler/shortage.h"
+#include "server-lite/scheduler/place/feasible.h"
+#include "server-lite/scheduler/place/shortage.h"
 
 namespace drover::server {
 namespace {

@@ -11,8 +11,8 @@
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/dependencies.h"
-#include "server-lite/scheduler/fallback.h"
-#include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/reconcile/fallback.h"
+#include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/serving/canaries.h"
 #include "server-lite/state/restore.h"
 

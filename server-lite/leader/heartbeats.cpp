@@ -9,7 +9,7 @@
 #include "server-lite/leader/health_monitor.h"
 #include "server-lite/leader/restart_event.h"
 #include "server-lite/replica/new_evals.h"
-#include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/reconcile/disconnect.h"
 #include "server-lite/serving/silent_services.h"
 #include "server-lite/state/restore.h"
 

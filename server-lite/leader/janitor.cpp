@@ -8,11 +8,11 @@
 #include "server-lite/fsm/ledger.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/runs.h"
-#include "server-lite/scheduler/disconnect.h"
-#include "server-lite/scheduler/handover.h"
-#include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/rollout.h"
-#include "server-lite/scheduler/volume_match.h"
+#include "server-lite/scheduler/place/volume_match.h"
+#include "server-lite/scheduler/reconcile/disconnect.h"
+#include "server-lite/scheduler/reconcile/handover.h"
+#include "server-lite/scheduler/reconcile/reconcile.h"
+#include "server-lite/scheduler/reconcile/rollout.h"
 
 namespace drover::server {
 namespace {

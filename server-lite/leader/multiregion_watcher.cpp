@@ -6,7 +6,7 @@
 #include "proto/cluster/rollouts.pb.h"
 #include "server-lite/leader/deployment_watcher.h"
 #include "server-lite/replica/new_evals.h"
-#include "server-lite/scheduler/multiregion.h"
+#include "server-lite/scheduler/reconcile/multiregion.h"
 #include "server-lite/serving/canaries.h"
 
 namespace drover::server {

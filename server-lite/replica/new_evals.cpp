@@ -3,7 +3,7 @@
 
 #include "model/status.h"
 #include "server-lite/runs/runs.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/state/pending_eval.h"
 
 namespace drover::server {

@@ -1,70 +1,70 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_server_module(LIBS re2
   SRCS
-    alloc_names.cpp
-    amounts.cpp
-    array.cpp
-    assign.cpp
-    avoided_nodes.cpp
-    candidate_nodes.cpp
-    constraints.cpp
-    device_chooser.cpp
-    device_match.cpp
-    disconnect.cpp
     drain_plan.cpp
-    evictor.cpp
-    fallback.cpp
-    feasible.cpp
-    fit.cpp
     forecast.cpp
     forecast_quota.cpp
-    fragmentation.cpp
-    gang_end.cpp
-    gang_ranks.cpp
-    gang_recovery.cpp
     gang_topology.cpp
     generic.cpp
-    group_view.cpp
-    handover.cpp
-    hardware.cpp
-    hardware_offer.cpp
-    kept_capacity.cpp
-    limit_raise.cpp
-    locality.cpp
-    multiregion.cpp
-    node_cache.cpp
-    node_fit.cpp
     node_outlook.cpp
-    node_ranking.cpp
-    node_scorer.cpp
-    node_selector.cpp
     oversize.cpp
-    place.cpp
     placement_obstacles.cpp
-    placement_quota.cpp
-    preempt.cpp
-    prefetch.cpp
-    quota_dimension.cpp
-    quota_guarantee.cpp
-    quota_headroom.cpp
-    ranker.cpp
-    reconcile.cpp
-    reconcile_updates.cpp
-    reschedule.cpp
-    reservation.cpp
-    reserved_capacity.cpp
-    restore_wait.cpp
-    rollout.cpp
-    run_controls.cpp
     scheduler.cpp
     schedulers.cpp
-    seeded.cpp
-    shortage.cpp
-    shortage_explainer.cpp
-    spread.cpp
     system.cpp
-    version.cpp
     version_placers.cpp
-    volume_match.cpp
-    work.cpp
+    hardware/amounts.cpp
+    hardware/constraints.cpp
+    hardware/device_match.cpp
+    hardware/fit.cpp
+    hardware/fragmentation.cpp
+    hardware/hardware.cpp
+    hardware/hardware_offer.cpp
+    hardware/locality.cpp
+    hardware/node_cache.cpp
+    hardware/version.cpp
+    place/assign.cpp
+    place/avoided_nodes.cpp
+    place/candidate_nodes.cpp
+    place/device_chooser.cpp
+    place/evictor.cpp
+    place/feasible.cpp
+    place/group_view.cpp
+    place/node_fit.cpp
+    place/node_ranking.cpp
+    place/node_scorer.cpp
+    place/node_selector.cpp
+    place/placement_quota.cpp
+    place/placer.cpp
+    place/ranker.cpp
+    place/reserved_capacity.cpp
+    place/seeded.cpp
+    place/shortage.cpp
+    place/shortage_explainer.cpp
+    place/spread.cpp
+    place/volume_match.cpp
+    quota/limit_raise.cpp
+    quota/preempt.cpp
+    quota/quota_dimension.cpp
+    quota/quota_guarantee.cpp
+    quota/quota_headroom.cpp
+    quota/reservation.cpp
+    reconcile/alloc_names.cpp
+    reconcile/array.cpp
+    reconcile/disconnect.cpp
+    reconcile/fallback.cpp
+    reconcile/gang_end.cpp
+    reconcile/gang_ranks.cpp
+    reconcile/gang_recovery.cpp
+    reconcile/handover.cpp
+    reconcile/kept_capacity.cpp
+    reconcile/multiregion.cpp
+    reconcile/prefetch.cpp
+    reconcile/reconcile.cpp
+    reconcile/reconcile_updates.cpp
+    reconcile/reschedule.cpp
+    reconcile/restore_wait.cpp
+    reconcile/rollout.cpp
+    reconcile/run_controls.cpp
+    reconcile/work.cpp
 )

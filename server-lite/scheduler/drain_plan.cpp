@@ -5,9 +5,9 @@
 #include "model/status.h"
 #include "model/template_errors.h"
 #include "server-lite/runs/dependencies.h"
-#include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/placement_obstacles.h"
-#include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/reconcile/fallback.h"
+#include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/serving/drains.h"
 #include "server-lite/serving/serving.h"
 

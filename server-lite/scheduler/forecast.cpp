@@ -6,16 +6,16 @@
 
 #include "base/clock.h"
 #include "model/status.h"
-#include "server-lite/scheduler/amounts.h"
-#include "server-lite/scheduler/avoided_nodes.h"
-#include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/forecast_quota.h"
-#include "server-lite/scheduler/node_cache.h"
+#include "server-lite/scheduler/hardware/amounts.h"
+#include "server-lite/scheduler/hardware/node_cache.h"
 #include "server-lite/scheduler/node_outlook.h"
 #include "server-lite/scheduler/oversize.h"
-#include "server-lite/scheduler/preempt.h"
-#include "server-lite/scheduler/quota_guarantee.h"
-#include "server-lite/scheduler/reservation.h"
+#include "server-lite/scheduler/place/avoided_nodes.h"
+#include "server-lite/scheduler/place/feasible.h"
+#include "server-lite/scheduler/quota/preempt.h"
+#include "server-lite/scheduler/quota/quota_guarantee.h"
+#include "server-lite/scheduler/quota/reservation.h"
 
 namespace drover::server {
 namespace {

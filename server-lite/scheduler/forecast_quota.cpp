@@ -2,8 +2,8 @@
 #include "server-lite/scheduler/forecast_quota.h"
 
 #include "base/clock.h"
-#include "server-lite/scheduler/feasible.h"
-#include "server-lite/scheduler/node_cache.h"
+#include "server-lite/scheduler/hardware/node_cache.h"
+#include "server-lite/scheduler/place/feasible.h"
 
 namespace drover::server {
 namespace {

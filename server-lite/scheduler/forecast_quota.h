@@ -2,7 +2,7 @@
 // The part of a forecast that depends on quotas: when the job's own quota allows it to start, and how the
 // guarantees of all quotas affect its reservation. Pure.
 #pragma once
-#include "server-lite/scheduler/quota_headroom.h"
+#include "server-lite/scheduler/quota/quota_headroom.h"
 
 namespace drover::server {
 

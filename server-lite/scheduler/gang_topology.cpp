@@ -2,7 +2,7 @@
 #include "server-lite/scheduler/gang_topology.h"
 
 #include "model/status.h"
-#include "server-lite/scheduler/constraints.h"
+#include "server-lite/scheduler/hardware/constraints.h"
 
 namespace drover::server::detail {
 namespace {

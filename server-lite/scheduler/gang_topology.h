@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/work.h"
+#include "server-lite/scheduler/reconcile/reconcile.h"
+#include "server-lite/scheduler/reconcile/work.h"
 
 namespace drover::server::detail {
 

@@ -12,7 +12,7 @@
 #include "server-lite/broker/rejection_tracker.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/janitor.h"
-#include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/reconcile/fallback.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/testing/golden_input.h"
 #include "server-lite/testing/golden_queue.h"

@@ -2,9 +2,9 @@
 // Bounds a node's free capacity at later times, so that a forecast can rule out a start time without running
 // the scheduler. The bound is never below what add_reserved_usage() leaves. Pure.
 #pragma once
-#include "server-lite/scheduler/amounts.h"
-#include "server-lite/scheduler/hardware.h"
-#include "server-lite/scheduler/reservation.h"
+#include "server-lite/scheduler/hardware/amounts.h"
+#include "server-lite/scheduler/hardware/hardware.h"
+#include "server-lite/scheduler/quota/reservation.h"
 
 namespace drover::server {
 

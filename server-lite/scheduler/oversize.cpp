@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/oversize.h"
 
-#include "server-lite/scheduler/amounts.h"
-#include "server-lite/scheduler/feasible.h"
-#include "server-lite/scheduler/fit.h"
-#include "server-lite/scheduler/node_cache.h"
+#include "server-lite/scheduler/hardware/amounts.h"
+#include "server-lite/scheduler/hardware/fit.h"
+#include "server-lite/scheduler/hardware/node_cache.h"
+#include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {

@@ -7,7 +7,7 @@
 #include <functional>
 #include <span>
 
-#include "server-lite/scheduler/work.h"
+#include "server-lite/scheduler/reconcile/work.h"
 
 namespace drover::server {
 

@@ -10,15 +10,15 @@
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/run_results.h"
 #include "server-lite/runs/runs.h"
-#include "server-lite/scheduler/disconnect.h"
-#include "server-lite/scheduler/fallback.h"
-#include "server-lite/scheduler/feasible.h"
-#include "server-lite/scheduler/prefetch.h"
-#include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/run_controls.h"
+#include "server-lite/scheduler/place/feasible.h"
+#include "server-lite/scheduler/place/volume_match.h"
+#include "server-lite/scheduler/reconcile/disconnect.h"
+#include "server-lite/scheduler/reconcile/fallback.h"
+#include "server-lite/scheduler/reconcile/prefetch.h"
+#include "server-lite/scheduler/reconcile/reconcile.h"
+#include "server-lite/scheduler/reconcile/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
-#include "server-lite/scheduler/volume_match.h"
 
 namespace drover::server::detail {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/version_placers.h"
 
-#include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/reconcile/fallback.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server::detail {

@@ -2,7 +2,7 @@
 // Selects nodes by the constraints and resources of the job version that each wish runs. Callers report stops
 // and placements only to Work::placer; the placer of an earlier version reads them from the plan. Pure.
 #pragma once
-#include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
 
 namespace drover::server::detail {

@@ -12,8 +12,8 @@
 #include "model/volumes.h"
 #include "proto/model/host_volume.pb.h"
 #include "proto/model/quota.pb.h"
-#include "server-lite/scheduler/device_match.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/hardware/device_match.h"
+#include "server-lite/scheduler/place/feasible.h"
 
 namespace drover::server::scenario {
 

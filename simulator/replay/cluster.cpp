@@ -8,7 +8,7 @@
 #include "model/status.h"
 #include "server-lite/broker/plan_check.h"
 #include "server-lite/fsm/apply.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/state/pending_eval.h"
 
 namespace drover::server::replay {

@@ -6,7 +6,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/rpc/ordered_list.h"
-#include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/reconcile/disconnect.h"
 
 namespace drover::server {
 namespace {

@@ -7,7 +7,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/write_result.h"
 #include "server-lite/leader/deployment_watcher.h"
-#include "server-lite/scheduler/multiregion.h"
+#include "server-lite/scheduler/reconcile/multiregion.h"
 #include "server-lite/serving/canaries.h"
 
 namespace drover::server {

@@ -17,7 +17,7 @@
 #include "server-lite/endpoints/job/nomad_defaults.h"
 #include "server-lite/endpoints/job/run_notes.h"
 #include "server-lite/runs/runs.h"
-#include "server-lite/scheduler/multiregion.h"
+#include "server-lite/scheduler/reconcile/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"

@@ -18,7 +18,7 @@
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/runs/dependencies.h"
-#include "server-lite/scheduler/multiregion.h"
+#include "server-lite/scheduler/reconcile/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/state/scores.h"
 

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/leader/evaluations.h"
-#include "server-lite/scheduler/limit_raise.h"
+#include "server-lite/scheduler/quota/limit_raise.h"
 
 namespace drover::server {
 

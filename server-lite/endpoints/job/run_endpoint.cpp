@@ -17,8 +17,8 @@
 #include "server-lite/rpc/ordered_list.h"
 #include "server-lite/runs/run_results.h"
 #include "server-lite/runs/runs.h"
-#include "server-lite/scheduler/reconcile.h"
-#include "server-lite/scheduler/run_controls.h"
+#include "server-lite/scheduler/reconcile/reconcile.h"
+#include "server-lite/scheduler/reconcile/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/state/feature_level.h"
 

@@ -10,7 +10,7 @@
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/write_result.h"
-#include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/reconcile/fallback.h"
 
 namespace drover::server {
 namespace {

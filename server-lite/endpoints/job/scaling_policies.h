@@ -2,7 +2,7 @@
 // Derives the IDs and indexes of scaling policies. Only IDs imported from Nomad are stored.
 #pragma once
 #include "base/hash.h"
-#include "server-lite/scheduler/seeded.h"
+#include "server-lite/scheduler/place/seeded.h"
 
 namespace drover::server {
 

@@ -2,7 +2,7 @@
 #include "server-lite/endpoints/node/client_allocs.h"
 
 #include "model/wire_fields.h"
-#include "server-lite/scheduler/handover.h"
+#include "server-lite/scheduler/reconcile/handover.h"
 
 namespace drover::server {
 namespace {

@@ -7,7 +7,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/node_admission.h"
 #include "server-lite/leader/signer.h"
-#include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/reconcile/disconnect.h"
 
 namespace drover::server {
 namespace {

@@ -4,7 +4,7 @@
 #include "model/equal.h"
 #include "model/job_compare.h"
 #include "model/status.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {

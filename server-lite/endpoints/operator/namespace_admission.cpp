@@ -8,7 +8,7 @@
 #include "model/status.h"
 #include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/common.h"
-#include "server-lite/scheduler/quota_dimension.h"
+#include "server-lite/scheduler/quota/quota_dimension.h"
 
 namespace drover::server {
 namespace {

@@ -9,7 +9,7 @@
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/membership/members.h"
-#include "server-lite/scheduler/quota_dimension.h"
+#include "server-lite/scheduler/quota/quota_dimension.h"
 
 namespace drover::server {
 namespace {

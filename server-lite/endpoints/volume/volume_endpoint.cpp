@@ -9,7 +9,7 @@
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/write_result.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/place/feasible.h"
 
 namespace drover::server {
 namespace {

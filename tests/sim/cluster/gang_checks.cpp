@@ -3,7 +3,7 @@
 
 #include "model/gangs.h"
 #include "model/status.h"
-#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/place/feasible.h"
 
 namespace drover::server::sim {
 

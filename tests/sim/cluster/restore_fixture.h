@@ -10,7 +10,7 @@
 #include "server-lite/backup/preview.h"
 #include "server-lite/endpoints/health/problems.h"
 #include "server-lite/fsm/apply_restore.h"
-#include "server-lite/scheduler/handover.h"
+#include "server-lite/scheduler/reconcile/handover.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"

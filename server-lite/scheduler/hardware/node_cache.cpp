@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/hardware/node_cache.h"
+
+#include <unordered_map>
+
+#include "model/isolation.h"
+#include "model/node_faults.h"
+#include "server-lite/scheduler/hardware/constraints.h"
+#include "server-lite/scheduler/hardware/device_match.h"
+#include "server-lite/state/accounting.h"
+
+namespace drover::server {
+namespace {
+
+std::string kind_key(const model::Node& node) {
+    std::set<std::string> has;
+    for (const auto& [name, driver] : node.drivers())
+        has.insert(fmt::format("driver {:?} {}", name, driver.detected() && driver.healthy()));
+    for (const auto& network : node.node_resources().networks())
+        has.insert(fmt::format("{:?}", network.mode()));
+    for (const auto& network : node.node_resources().node_networks())
+        has.insert(fmt::format("{:?}", network.mode()));
+    for (const auto& group : node.node_resources().devices())
+        has.insert(fmt::format("{:?} {} {} {}", device_key(group, ""),
+                               std::ranges::count_if(group.instances(), &model::NodeDevice::healthy),
+                               group.sharing().replicas(), group.sharing().memory_mb()));
+    if (!address_of(node, "default").empty()) has.insert("address");
+    auto key = fmt::format("{} {:?} {:?} {}", node.computed_class(), node.datacenter(), node.node_pool(),
+                           node_ready(node));
+    for (const auto& one : has) key += one;
+    return key;
+}
+
+void count_gpus_per_card(const model::Node& node, std::map<DeviceModel, int>& counts) {
+    for (const auto& group : node.node_resources().devices()) {
+        if (group.type() != "gpu" || group.instances().empty()) continue;
+        int& fewest = counts.try_emplace({group.vendor(), group.type(), group.name()}, INT_MAX).first->second;
+        for (const auto& gpu : group.instances())
+            if (fewest > 1) fewest = std::min(fewest, partitions_of_card(node, gpu.locality().pci_bus_id()));
+    }
+}
+
+// Builds the cache for `state`, reusing the entries in `last` for unchanged nodes. Stored nodes are immutable
+// and the cache keeps them alive, so an equal pointer means an unchanged node.
+NodeCache updated_cache(const NodeCache& last, const State& state) {
+    NodeCache out;
+    out.of = state.nodes;
+    out.entries.reserve(state.nodes.size());
+    std::unordered_map<std::string, size_t> numbers;
+    const auto kind_of = [&](const std::string& key, const model::Node& node) {
+        const auto [number, fresh] = numbers.try_emplace(key, out.kinds.size());
+        if (fresh) out.kinds.push_back({key, &node});
+        ++out.kinds[number->second].nodes;
+        return number->second;
+    };
+    auto old = last.entries.begin();
+    state.nodes.each([&](std::string_view id, const NodePtr& node) {
+        while (old != last.entries.end() && old->node != node && old->id <= id) ++old;
+        if (old != last.entries.end() && old->node == node) {
+            out.entries.emplace_back(*old).kind = kind_of(last.kinds[old->kind].key, *node);
+            ++old;
+        } else {
+            out.entries.push_back({node, node->id(), model::available(*node), node->node_max_allocs(),
+                                   kind_of(kind_key(*node), *node),
+                                   std::make_shared<const Hardware>(hardware_of(*node))});
+            out.entries.back().has_gpus = out.entries.back().hardware->gpus > 0;
+            out.entries.back().disk_pressure = node->attributes().contains(model::kDiskPressure);
+            out.entries.back().check_fails = node->attributes().contains(model::kNodeCheckFailure);
+        }
+    });
+    for (const auto& kind : out.kinds) count_gpus_per_card(*kind.sample, out.gpus_per_card);
+    return out;
+}
+
+}  // namespace
+
+std::shared_ptr<const NodeCache> node_cache_of(const State& state) {
+    thread_local auto last = std::make_shared<const NodeCache>();
+    if (!last->of.same_as(state.nodes)) last = std::make_shared<const NodeCache>(updated_cache(*last, state));
+    return last;
+}
+
+}  // namespace drover::server

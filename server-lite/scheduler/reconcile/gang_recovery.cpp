@@ -1,0 +1,466 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/reconcile/gang_recovery.h"
+
+#include "model/endings.h"
+#include "model/gang_lifecycle.h"
+#include "model/gangs.h"
+#include "model/interruption.h"
+#include "model/runs.h"
+#include "model/status.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/runs/run_results.h"
+#include "server-lite/scheduler/reconcile/disconnect.h"
+#include "server-lite/scheduler/reconcile/fallback.h"
+#include "server-lite/scheduler/reconcile/gang_end.h"
+#include "server-lite/scheduler/reconcile/handover.h"
+#include "server-lite/scheduler/reconcile/run_controls.h"
+
+namespace drover::server::detail {
+namespace {
+
+constexpr int64_t kGangRecoveryTimeout = kMinute;
+
+struct GangMember {
+    enum Phase {
+        Unplaced,
+        Running,  // or pending
+        Complete,
+        Failed,     // the reschedule policy decides about its replacement
+        Displaced,  // lost, drained, preempted or requeued: replaced without using an attempt
+        Abandoned,  // stopped because the gang failed
+    };
+    const model::TaskGroup* group;
+    std::string name;
+    AllocPtr record = nullptr;           // the newest allocation with that name
+    std::optional<PlaceWish> wish = {};  // from the reconciler
+    Phase phase = Unplaced;
+
+    bool missing() const { return phase == Failed || phase == Displaced || phase == Abandoned; }
+};
+
+// The allocations that the plan stops whether or not their replacements fit.
+class PlannedStops {
+ public:
+    PlannedStops(Work& work, Reconciled& wanted) : work_(work), wanted_(wanted) {
+        for (const auto& stop : wanted.stop) stops_.insert(stop.alloc);
+    }
+    bool contains(const AllocPtr& record) const { return stops_.contains(record); }
+    bool stopped(const AllocPtr& record) const { return record->brief.server_terminal || contains(record); }
+
+    // Also replaces the reason of a stop that is planned already.
+    void insist(StopWish stop) {
+        if (!contains(stop.alloc)) return add(std::move(stop));
+        std::ranges::find(wanted_.stop, stop.alloc, &StopWish::alloc)->reason = stop.reason;
+    }
+
+    void add(StopWish stop) {
+        if (stopped(stop.alloc)) return;
+        stops_.insert(stop.alloc);
+        work_.placer->stopped(*stop.alloc);
+        auto& desired = wanted_.desired[stop.alloc->alloc->task_group()];
+        desired.set_stop(desired.stop() + 1);
+        wanted_.stop.push_back(std::move(stop));
+    }
+
+ private:
+    Work& work_;
+    Reconciled& wanted_;
+    std::set<AllocPtr> stops_;
+};
+
+class GangRecovery {
+ public:
+    GangRecovery(Work& work, Reconciled& wanted, PlannedStops& stops, const model::GangPolicy& policy)
+        : work_(work), wanted_(wanted), stops_(stops), policy_(policy) {}
+
+    // `allocs`: the gang's allocations that have no replacement.
+    std::optional<IncompleteGang> run(const std::vector<AllocPtr>& allocs) {
+        const auto end = gang_end(work_, wanted_, policy_, allocs);
+        if (end == GangEnd::None && policy_.recovery() != model::kRecoveryTogether) return std::nullopt;
+        find_members(allocs);
+        if (members_.empty()) return std::nullopt;
+        for (auto& member : members_) member.phase = phase_of(member);
+        excuse_failures_after_fault();
+        std::optional<IncompleteGang> out;
+        if (end != GangEnd::None)
+            finish(end);
+        else if (leader_is_finishing())
+            work_.notes.push_back(fmt::format("Gang {:?} waits for rank 0 to end.", policy_.name()));
+        else if (const auto* interrupted = not_requeued())
+            fail(*interrupted, "was interrupted and has requeue = false");
+        else if (const auto* culprit = out_of_attempts())
+            fail(*culprit, "has no reschedule attempts left");
+        else if (std::ranges::any_of(members_, &GangMember::missing))
+            out = recover();
+        else if (std::ranges::any_of(members_, [](const auto& member) { return member.wish.has_value(); }))
+            place();
+        drop_superseded();
+        return out;
+    }
+
+ private:
+    bool is_due(int64_t at) const { return at - work_.now <= kRescheduleWindow; }
+    bool is_unreachable(const AllocRecord& record) const {
+        return !record.brief.client_terminal && is_cut_off(work_.state.node(record.brief.node_id).get());
+    }
+    bool holds(const GangMember& member) const {
+        return member.record && holds_resources(*member.record) && !stops_.stopped(member.record);
+    }
+    bool is_forced(const GangMember& member) const {
+        return member.missing() && member.record->alloc->desired_transition().force_reschedule() &&
+               may_reschedule(*member.group);
+    }
+    std::optional<int64_t> retry_time(const GangMember& member) const {
+        if (is_forced(member)) return work_.now;
+        return reschedule_time(*member.record->alloc, *member.group, work_.now);
+    }
+    int64_t rank_of(const GangMember& member) const { return &member - members_.data(); }
+
+    // Lists the members in rank order, and takes their placements out of the reconciler's result.
+    void find_members(const std::vector<AllocPtr>& allocs) {
+        for (const auto& group : work_.job->task_groups())
+            for (int64_t i = 0; group.gang() == policy_.name() && i < group.count(); ++i)
+                members_.push_back({&group, fmt::format("{}.{}[{}]", work_.job->id(), group.name(), i)});
+        std::map<std::string_view, GangMember*> named;
+        for (auto& member : members_) named[member.name] = &member;
+        for (auto record : allocs) {
+            if (const auto found = named.find(record->brief.name); found != named.end()) {
+                auto& newest = found->second->record;
+                if (!newest || age_order(newest) < age_order(record)) std::swap(newest, record);
+            }
+            if (record && holds_resources(*record)) stops_.add(stop_of(record, model::STOP_NOT_NEEDED));
+        }
+        std::erase_if(wanted_.place, [&](const PlaceWish& wish) {
+            if (model::find_group(*work_.job, wish.group->name())->gang() != policy_.name()) return false;
+            if (const auto found = named.find(wish.name); found != named.end() && !wish.in_stead)
+                found->second->wish = wish;
+            return true;
+        });
+    }
+
+    std::pair<bool, uint64_t> age_order(const AllocPtr& record) const {
+        return {!record->brief.client_terminal && !stops_.stopped(record), record->brief.create_index};
+    }
+
+    GangMember::Phase phase_of(const GangMember& member) const {
+        if (!member.record) return GangMember::Unplaced;
+        if (stops_.contains(member.record)) return GangMember::Displaced;
+        const auto& alloc = *member.record->alloc;
+        const bool current =
+            is_of_run(work_.state, *work_.job, *member.record) || fallback_.applies(*member.group);
+        const bool failed = current && alloc.client_status() == model::kAllocClientFailed;
+        if (current && work_.job->type() == model::kJobTypeBatch &&
+            alloc.client_status() == model::kAllocClientComplete &&
+            is_complete(attempt_outcome(*member.record)))
+            return GangMember::Complete;
+        if (model::server_terminal(alloc)) {
+            if (current && model::stop_reason(alloc) == model::STOP_GANG_FAILED) return GangMember::Abandoned;
+            if (failed && model::stop_reason(alloc) == model::STOP_RESCHEDULED) return GangMember::Failed;
+            return lacks_successor(alloc) ? GangMember::Displaced : GangMember::Unplaced;
+        }
+        // The reconciler reschedules a live allocation only if its node is disconnected.
+        if (!model::client_terminal(alloc))
+            return member.wish && member.wish->reschedule ? GangMember::Displaced : GangMember::Running;
+        if (failed) return GangMember::Failed;
+        return alloc.client_status() == model::kAllocClientComplete ? GangMember::Unplaced
+                                                                    : GangMember::Displaced;
+    }
+
+    bool is_any_forced() const {
+        return std::ranges::any_of(members_, [&](const auto& member) { return is_forced(member); });
+    }
+
+    bool is_requeued_after_fault(const GangMember& member) const {
+        return member.phase == GangMember::Failed &&
+               model::is_requeued_after_fault(*member.record->alloc, *member.group);
+    }
+
+    bool is_resuming() const {
+        return std::ranges::any_of(members_, [&](const GangMember& member) {
+            return member.record && awaits_resumption(work_.state, member.record);
+        });
+    }
+
+    // Members that failed along with one whose device failed use no attempt either. Nor do those that miss a
+    // peer whose node has shut down.
+    void excuse_failures_after_fault() {
+        const auto faulty = [&](const GangMember& member) { return is_requeued_after_fault(member); };
+        if (std::ranges::none_of(members_, faulty) && !is_resuming()) return;
+        for (auto& member : members_)
+            if (member.phase == GangMember::Failed && !faulty(member)) member.phase = GangMember::Displaced;
+    }
+
+    // Workers may fail as soon as the leader's program has ended, while its other tasks still run.
+    bool leader_is_finishing() const {
+        return policy_.completion() == model::kCompletionLeader && !leader_moves() &&
+               model::main_tasks_succeeded(*members_[0].record->alloc, *members_[0].group);
+    }
+
+    // Returns a member that was interrupted and must not run again, if any.
+    const GangMember* not_requeued() const {
+        if (is_any_forced()) return nullptr;
+        for (const auto& member : members_) {
+            if (model::allows_requeue(*member.group) || !member.record ||
+                member.phase == GangMember::Running || member.phase == GangMember::Complete)
+                continue;
+            // A gang that releases its resources while it waits for a reschedule has not been interrupted.
+            const auto reason = member.record->brief.stop_reason;
+            if (reason != model::STOP_GANG_REQUEUED && reason != model::STOP_GANG_RESTARTED &&
+                is_interrupted(work_.state, *work_.job, *member.record))
+                return &member;
+        }
+        return nullptr;
+    }
+
+    // Returns the member because of which the gang cannot become whole again, if any.
+    const GangMember* out_of_attempts() const {
+        if (is_any_forced()) return nullptr;
+        const GangMember* abandoned = nullptr;
+        for (const auto& member : members_) {
+            if (member.phase == GangMember::Abandoned)
+                abandoned = &member;
+            else if (member.phase != GangMember::Failed)
+                continue;
+            if (member.record->brief.client_status == model::kAllocClientFailed && !retry_time(member))
+                return &member;
+        }
+        return abandoned;
+    }
+
+    StopWish stop_of(const AllocPtr& record, model::StopReason reason) const {
+        const bool lost =
+            is_unreachable(*record) &&
+            !stop_awaits_node(*record, work_.state.node(record->brief.node_id).get(), work_.now);
+        return {record, reason, std::string(lost ? model::kAllocClientLost : "")};
+    }
+
+    // The stop reasons of the members record why the gang ended, for later evaluations.
+    void finish(GangEnd end) {
+        const bool timed_out = end == GangEnd::TimedOut;
+        for (const auto& member : members_) {
+            if (member.phase == GangMember::Unplaced) continue;
+            const bool reported = server::timed_out(*member.record);
+            if (timed_out ? !reported : member.phase != GangMember::Complete)
+                stops_.insist(stop_of(member.record,
+                                      timed_out ? model::STOP_GANG_TIMED_OUT : model::STOP_GANG_COMPLETED));
+        }
+        work_.notes.push_back(fmt::format("Gang {:?} ended because {}.", policy_.name(),
+                                          timed_out ? "it reached its time limit" : "rank 0 succeeded"));
+    }
+
+    void fail(const GangMember& culprit, std::string_view reason) {
+        for (const auto& member : members_)
+            if (holds(member)) stops_.add(stop_of(member.record, model::STOP_GANG_FAILED));
+        work_.notes.push_back(fmt::format("Gang {:?} failed: rank {} {}, so all members were stopped.",
+                                          policy_.name(), rank_of(culprit), reason));
+    }
+
+    int64_t missing_since(const GangMember& member) const {
+        const auto& record = *member.record;
+        return record.brief.terminal() ? record.brief.modify_time
+                                       : disconnected_since(*record.alloc, work_.now);
+    }
+
+    std::string cause() const {
+        const auto order = [&](const GangMember& member) {
+            if (!member.missing()) return std::pair(2, int64_t{0});
+            const bool bystander = member.record->brief.stop_reason == model::STOP_GANG_REQUEUED;
+            return std::pair(bystander ? 1 : 0, missing_since(member));
+        };
+        const auto& first = *std::ranges::min_element(members_, {}, order);
+        const auto& alloc = *first.record->alloc;
+        if (alloc.desired_status() == model::kAllocDesiredEvict) return "it was preempted";
+        const bool lost = alloc.client_status() == model::kAllocClientLost || is_unreachable(*first.record);
+        const bool failed = alloc.client_status() == model::kAllocClientFailed;
+        return fmt::format("rank {} {}", rank_of(first),
+                           failed ? "failed"
+                           : lost ? "lost its node"
+                                  : "was stopped");
+    }
+
+    // One failure usually causes the others, so the earliest reschedule time counts for all.
+    int64_t replacement_time() const {
+        std::optional<int64_t> retry;
+        int64_t stopped = 0;  // when unreachable clients have stopped their members
+        for (const auto& member : members_) {
+            if (const auto at = member.phase == GangMember::Failed ? retry_time(member) : std::nullopt)
+                retry = std::min(*at, retry.value_or(*at));
+            if (member.missing() && (member.record->brief.client_status == model::kAllocClientLost ||
+                                     (stops_.contains(member.record) && is_unreachable(*member.record))))
+                stopped = std::max(stopped, stopped_by_client_at(*member.record, work_.now));
+        }
+        return std::max(retry.value_or(0), stopped);
+    }
+
+    IncompleteGang recover() {
+        IncompleteGang out{policy_.name(), cause()};
+        int64_t since = work_.now;
+        for (const auto& member : members_)
+            if (member.missing()) since = std::min(since, missing_since(member));
+        const int64_t deadline =
+            since + (policy_.has_recovery_timeout() ? policy_.recovery_timeout() : kGangRecoveryTimeout);
+        if (is_due(deadline)) release();
+        for (const auto& member : members_) {
+            if (!holds(member)) continue;
+            out.release_at = deadline;
+            out.deadline = member.record->alloc->gang().deadline();
+        }
+        out.restarts = leader_moves();
+        if (const int64_t at = replacement_time(); is_due(at))
+            place();
+        else
+            out.replace_at = at;
+        return out;
+    }
+
+    void release() {
+        for (auto& member : members_) {
+            if (!holds(member)) continue;
+            const bool failed = member.phase == GangMember::Failed;
+            stops_.add(stop_of(member.record, failed ? model::STOP_RESCHEDULED : model::STOP_GANG_REQUEUED));
+            if (!failed) member.phase = GangMember::Displaced;
+        }
+    }
+
+    // Tasks read the address of rank 0 only when they start.
+    bool leader_moves() const { return members_[0].phase != GangMember::Running || members_[0].wish; }
+
+    void place() {
+        const bool all = leader_moves(), resumes = is_resuming();
+        for (const auto& member : members_) {
+            const bool unplaced = member.phase == GangMember::Unplaced;
+            if (!all && !unplaced && !member.missing() && !member.wish) continue;
+            // A corrected version of a service takes over the sticky disks of its failed members.
+            const bool inherits =
+                !unplaced || (member.record && work_.job->type() == model::kJobTypeService &&
+                              member.record->brief.stop_reason == model::STOP_GANG_FAILED);
+            PlaceWish wish{member.name, member.group, inherits ? member.record : nullptr, std::nullopt};
+            wish.reschedule = member.phase == GangMember::Failed;
+            wish.resumes = resumes;
+            if (holds(member))
+                wish.stop = stop_of(member.record, member.missing() ? model::STOP_RESCHEDULED
+                                                   : member.wish    ? model::STOP_UPDATING
+                                                                    : model::STOP_GANG_RESTARTED);
+            placed_.insert(&member);
+            wanted_.place.push_back(fallback_.resolve(std::move(wish)));
+        }
+    }
+
+    // Drops the reconciler's updates and follow-ups of members that do not stay, and corrects its counts.
+    void drop_superseded() {
+        std::set<AllocPtr> leaving;
+        const std::set<AllocPtr> updated(wanted_.in_place.begin(), wanted_.in_place.end());
+        std::map<std::string, model::DesiredUpdates> counts;
+        for (const auto& member : members_) {
+            auto& count = counts[member.group->name()];
+            const bool placed = placed_.contains(&member);
+            if (placed && member.phase == GangMember::Running)
+                count.set_destructive_update(count.destructive_update() + 1);
+            else if (placed)
+                count.set_place(count.place() + 1);
+            if (placed && member.phase == GangMember::Failed)
+                count.set_reschedule_now(count.reschedule_now() + 1);
+            if (placed || member.missing() || stops_.contains(member.record))
+                leaving.insert(member.record);
+            else if (updated.contains(member.record))
+                count.set_in_place_update(count.in_place_update() + 1);
+            else
+                count.set_ignore(count.ignore() + 1);
+        }
+        for (const auto& [group, count] : counts) {
+            auto& desired = wanted_.desired[group];
+            desired.set_migrate(std::min(desired.migrate(), count.place()));
+            desired.set_place(count.place() - desired.migrate());
+            desired.set_destructive_update(count.destructive_update());
+            desired.set_in_place_update(count.in_place_update());
+            desired.set_reschedule_now(count.reschedule_now());
+            desired.set_ignore(count.ignore());
+        }
+        const auto leaves = [&](const AllocPtr& one) {
+            return leaving.contains(one) || stops_.contains(one);
+        };
+        std::erase_if(wanted_.in_place, leaves);
+        std::erase_if(wanted_.later, [&](const LaterWish& later) { return leaving.contains(later.alloc); });
+    }
+
+    Work& work_;
+    Reconciled& wanted_;
+    PlannedStops& stops_;
+    const model::GangPolicy& policy_;
+    const Fallback fallback_{work_.state, work_.job};
+    std::vector<GangMember> members_;  // by rank
+    std::set<const GangMember*> placed_;
+};
+
+void evaluate_gang_at(Work& work, int64_t at) {
+    for (const auto& eval : work.state.job_evals(work.job->namespace_(), work.job->id()))
+        // An evaluation that is already due may be dropped in favour of the present one.
+        if (eval->status() == model::kEvalStatusPending && eval->id() != work.eval.id() &&
+            eval->wait_until() > work.now + kRescheduleWindow &&
+            std::abs(eval->wait_until() - at) <= kRescheduleWindow) {
+            work.awaited_evals.insert(eval->id());
+            return;
+        }
+    add_follow_ups(work, {LaterWish{nullptr, at, model::kTriggerGangRecovery}});
+}
+
+}  // namespace
+
+std::vector<IncompleteGang> recover_gangs(Work& work, Reconciled& wanted) {
+    const auto& job = *work.job;
+    std::map<std::string_view, std::string_view> gang_of;  // by group
+    for (const auto& group : job.task_groups())
+        if (!group.gang().empty() &&
+            (job.type() == model::kJobTypeBatch || model::recovers_together(job, group.name())))
+            gang_of[group.name()] = group.gang();
+    std::map<std::string_view, std::vector<AllocPtr>> gangs;
+    std::set<AllocPtr> orphans;  // held for a gang that the job no longer has
+    work.state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        const auto gang = gang_of.empty() ? gang_of.end() : gang_of.find(record->alloc.task_group());
+        const bool member =
+            gang != gang_of.end() && record->alloc->next_allocation().empty() && !is_leftover(*record, job);
+        if (member) gangs[gang->second].push_back(record);
+        if (held_for_replacement(*record) && !(member && model::recovers_together(job, gang->first)))
+            orphans.insert(record);
+    });
+    if (gangs.empty() && orphans.empty()) return {};
+
+    PlannedStops stops(work, wanted);
+    for (const auto& record : orphans) stops.add({record, model::STOP_UPDATING, ""});
+    for (auto& wish : wanted.place)
+        if (wish.stop && orphans.contains(wish.stop->alloc)) wish.stop.reset();
+    std::vector<IncompleteGang> out;
+    for (const auto& [name, allocs] : gangs) {
+        auto policy = model::gang_policy(job, name);
+        policy.set_name(std::string(name));  // the `gang` block is optional
+        if (auto gang = GangRecovery(work, wanted, stops, policy).run(allocs))
+            out.push_back(std::move(*gang));
+    }
+    return out;
+}
+
+void follow_up_gang(Work& work, const IncompleteGang& gang) {
+    const bool blocked = std::ranges::any_of(work.job->task_groups(), [&](const auto& group) {
+        const auto queued = work.queued.find(group.name());  // includes held placements
+        return group.gang() == gang.name &&
+               (work.failed.contains(group.name()) || (queued != work.queued.end() && queued->second > 0));
+    });
+    if (!blocked && gang.replace_at == 0) {
+        work.notes.push_back(fmt::format(
+            "Gang {:?} {} because {}.", gang.name,
+            gang.restarts ? "restarted all members" : "replaced its missing members", gang.cause));
+        return;
+    }
+    const auto time = [](int64_t at) { return format_rfc3339(at / kSecond * kSecond); };
+    work.notes.push_back(
+        fmt::format("Gang {:?} is incomplete because {}. It {}, and {}.", gang.name, gang.cause,
+                    gang.release_at == 0 ? "has released its resources"
+                                         : "holds its resources until " + time(gang.release_at),
+                    blocked ? "waits for capacity" : "is rescheduled at " + time(gang.replace_at)));
+    const auto [first, second] = std::minmax(gang.replace_at, gang.release_at);
+    if (second == 0) return;
+    const int64_t next = first != 0 ? first : second;
+    evaluate_gang_at(work, gang.deadline > work.now ? std::min(next, gang.deadline) : next);
+}
+
+}  // namespace drover::server::detail

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/reconcile/restore_wait.h"
+
+#include "model/endings.h"
+#include "model/shortages.h"
+#include "model/status.h"
+#include "proto/raft/snapshot.pb.h"
+#include "server-lite/state/restore.h"
+
+namespace drover::server::detail {
+namespace {
+
+// Returns true if a node has reported the last allocation that followed the wish's predecessor.
+bool successor_is_reported(const Work& work, const PlaceWish& wish) {
+    return std::ranges::any_of(kept_allocs(work.state, *work.job, wish.name), [&](const KeptOnNode& kept) {
+        return !kept.alloc->replaced() && kept.alloc->create_index() > wish.previous->brief.create_index;
+    });
+}
+
+// Returns true if the allocation was replaced after the snapshot, and no node has reported its last
+// successor.
+bool successor_is_unreported(const Work& work, const PlaceWish& wish) {
+    return wish.previous && wish.previous->brief.stop_reason == model::STOP_REPLACED_SINCE_SNAPSHOT &&
+           !successor_is_reported(work, wish);
+}
+
+// Returns true if lost servers stopped the replica, and may have moved it to a sticky volume on a node that
+// has not reported. Starting it would fork its data, so only a user's evaluation does.
+bool volume_may_be_outdated(const Work& work, const PlaceWish& wish) {
+    const auto& state = work.state;
+    if (!wish.previous || state.last_restore->lost_before() != state.restored) return false;
+    const auto& ended = wish.previous->brief;
+    const bool stopped = ended.stop_reason == model::STOP_REPLACED_SINCE_SNAPSHOT ||
+                         (ended.stop_reason == model::STOP_ENDED_SINCE_SNAPSHOT &&
+                          ended.client_status != model::kAllocClientFailed);
+    const auto is_sticky = [](const auto& volume) { return volume.second.sticky(); };
+    const auto is_request = [&](const EvalPtr& eval) {
+        return eval->triggered_by() == model::kTriggerJobRegister && eval->create_index() > state.restored;
+    };
+    return stopped && std::ranges::any_of(wish.group->volumes(), is_sticky) &&
+           !successor_is_reported(work, wish) &&
+           std::ranges::none_of(state.job_evals(ended.ns, ended.job_id), is_request);
+}
+
+}  // namespace
+
+RestoreWait hold_for_missing_nodes(const Work& work, Reconciled& wanted) {
+    RestoreWait wait;
+    if (!work.job || !work.state.last_restore || work.job->job_modify_index() > work.state.restored)
+        return wait;
+    const bool waiting = waits_for_nodes(work.state);
+    const bool batch = waiting && model::runs_to_completion(work.job->type());
+    for (auto& wish : std::exchange(wanted.place, {})) {
+        const bool held =
+            batch || (waiting && successor_is_unreported(work, wish)) || volume_may_be_outdated(work, wish);
+        // A gang with unreported members looks incomplete, and would be restarted.
+        wait.whole_job = wait.whole_job || batch || (held && !wish.group->gang().empty());
+        (held ? wait.held : wanted.place).push_back(std::move(wish));
+    }
+    return wait;
+}
+
+void report_restore_wait(Work& work, const RestoreWait& wait) {
+    for (const auto& wish : wait.held) {
+        model::AllocationMetric metric;
+        if (!work.failed.contains(wish.group->name())) {
+            auto& shortage = *metric.add_shortages();
+            shortage.set_what(model::kRestoreShortage);
+            shortage.add_found(
+                volume_may_be_outdated(work, wish)
+                    ? fmt::format("a node that may have newer data for the sticky volume. Bring all nodes "
+                                  "back, also those that joined after the snapshot. To give up such data, "
+                                  "end the wait for nodes, and run `drover job eval -namespace {} {}`",
+                                  work.job->namespace_(), work.job->id())
+                    : "missing nodes that may have run this work; see `drover operator snapshot status`");
+        }
+        add_failure(work, wish.group->name(), std::move(metric));
+    }
+}
+
+std::string node_with_disk(const Work& work, const PlaceWish& wish) {
+    const auto offered = offered_disks(work.state, *work.job, wish.name, wish.previous.get());
+    if (!offered.empty() && !wish.canary) return offered.front().node->id();
+    return wish.previous ? wish.previous->alloc->node_id() : std::string();
+}
+
+}  // namespace drover::server::detail
