@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Links fmt and RE2 statically, because their sonames differ between distributions, and supplies the functions that
-# glibc 2.34 lacks (packaging/README.md).
+# glibc 2.34 lacks (tools/packaging/README.md).
 
 # For programs with a static C++ runtime. The symbols are hidden, so that the host's libraries still use glibc's.
 add_library(drover_glibc_compat STATIC EXCLUDE_FROM_ALL ${CMAKE_CURRENT_LIST_DIR}/glibc_compat.c)

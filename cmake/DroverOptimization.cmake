@@ -5,7 +5,7 @@
 #   hot   -O2, for the libraries listed below and the benchmarks
 #   cold  -Oz with Clang, which compiles much faster; the rest of the product
 #   test  -O0, for targets that only tests need
-# Add a library to the list if a benchmark in bench/ loses more than 5% without it.
+# Add a library to the list if a benchmark in tests/bench/ loses more than 5% without it.
 set(DROVER_HOT_LIBRARIES
   drover_api drover_base drover_model drover_ports drover_proto_core drover_proto_peer drover_proto_raft drover_replay
   drover_server_broker drover_server_fsm drover_server_leader drover_server_log drover_server_rpc drover_server_runtime

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The Debian package, the RPM and the relocatable archive: cmake --build --preset release --target package rpm archive.
-# packaging/README.md explains how each library is shipped.
-set(packaging ${CMAKE_SOURCE_DIR}/packaging)
+# tools/packaging/README.md explains how each library is shipped.
+set(packaging ${CMAKE_SOURCE_DIR}/tools/packaging)
 set(units ${packaging}/drover.service ${packaging}/drover-tasks.service)
 
 # Programs find bundled libraries in PREFIX/lib/drover. DT_RPATH, unlike DT_RUNPATH, also covers indirect dependencies.
@@ -93,7 +93,7 @@ set(CPACK_DEBIAN_PACKAGE_SUGGESTS
 # External plugins may link the libraries that earlier versions depended on. `apt autoremove` keeps suggested packages.
 string(APPEND CPACK_DEBIAN_PACKAGE_SUGGESTS ", libarchive13, libc-ares2, libcurl4, libisal2, libyaml-0-2")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
-file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/packaging/debian/*)
+file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/tools/packaging/debian/*)
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
 set(CPACK_STRIP_FILES ON)
 include(DroverRpm)

@@ -7,9 +7,9 @@ set(sdk_docs share/doc/libdrover-plugin-sdk-dev)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/proto/plugin DESTINATION share/drover-plugin-sdk/proto COMPONENT plugin-sdk)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs ${PROJECT_SOURCE_DIR}/examples DESTINATION ${sdk_docs} COMPONENT plugin-sdk)
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION ${sdk_docs} COMPONENT plugin-sdk)
-install(FILES ${PROJECT_SOURCE_DIR}/packaging/doc/sdk-copyright DESTINATION ${sdk_docs} RENAME copyright
+install(FILES ${PROJECT_SOURCE_DIR}/tools/packaging/doc/sdk-copyright DESTINATION ${sdk_docs} RENAME copyright
   COMPONENT plugin-sdk)
-install(CODE "execute_process(COMMAND \"${PROJECT_SOURCE_DIR}/packaging/bundle_libraries.py\" sdk \"${CMAKE_SYSROOT}/\"
+install(CODE "execute_process(COMMAND \"${PROJECT_SOURCE_DIR}/tools/packaging/bundle_libraries.py\" sdk \"${CMAKE_SYSROOT}/\"
   \"${CMAKE_LIBRARY_ARCHITECTURE}\" \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\"
   COMMAND_ERROR_IS_FATAL ANY)" COMPONENT plugin-sdk-notices EXCLUDE_FROM_ALL)
 

@@ -41,7 +41,8 @@ endif()
 
 # What every C++ target of ours is compiled with. Generated code takes drover_flags_generated instead.
 add_library(drover_flags_generated INTERFACE)
-target_include_directories(drover_flags_generated INTERFACE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/lib)
+target_include_directories(drover_flags_generated INTERFACE
+  ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/lib ${PROJECT_SOURCE_DIR}/app)
 target_compile_definitions(drover_flags_generated INTERFACE
   BOOST_ASIO_SEPARATE_COMPILATION BOOST_ASIO_NO_DEPRECATED BOOST_BEAST_SEPARATE_COMPILATION)
 # Paths in binaries begin at the source directory: the same ones whoever builds.

@@ -9,11 +9,11 @@ set(DROVER_UNITY_GROUPS
   "quota=server-lite/scheduler/quota/"
   "reconcile=server-lite/scheduler/reconcile/"
   "hooks=agent/task/hooks/"
-  "agent_flags=cli/agent/(agent_flags|config_validate)"
-  "plugin_run=cli/plugin/run/"
-  "routes=api/routes/"
-  "workloads=cli/(alloc|job)/"
-  "commands=cli/(acl|namespace|operator|service|var|volume)/")
+  "agent_flags=app/cli/agent/(agent_flags|config_validate)"
+  "plugin_run=app/cli/plugin/run/"
+  "routes=app/api/routes/"
+  "workloads=app/cli/(alloc|job)/"
+  "commands=app/cli/(acl|namespace|operator|service|var|volume)/")
 
 function(drover_unity_group_of path out)
   foreach(row IN LISTS DROVER_UNITY_GROUPS)

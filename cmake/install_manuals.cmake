@@ -14,7 +14,7 @@ endfunction()
 drover_put(bash-completion/completions/drover ${DROVER_PROGRAM} completion bash)
 drover_put(zsh/vendor-completions/_drover ${DROVER_PROGRAM} completion zsh)
 drover_put(fish/vendor_completions.d/drover.fish ${DROVER_PROGRAM} completion fish)
-drover_put(doc/drover/changelog.gz gzip -9nc ${DROVER_SOURCE}/packaging/doc/changelog)
+drover_put(doc/drover/changelog.gz gzip -9nc ${DROVER_SOURCE}/tools/packaging/doc/changelog)
 
 execute_process(COMMAND ${DROVER_PROGRAM} __man ${share}/man/man1 ${DROVER_DATE} COMMAND_ERROR_IS_FATAL ANY)
 file(GLOB pages ${share}/man/man1/drover*.1)

@@ -43,14 +43,14 @@ def expand(module: str, word: str, rows: Rows) -> set[str]:
 
 
 def module_of(path: str, rows: Rows) -> Optional[str]:
-    name = os.path.splitext(re.sub(r"^drover/", "plugin-sdk/", path.removeprefix("lib/")))[0]
+    name = os.path.splitext(re.sub(r"^drover/", "plugin-sdk/", re.sub(r"^(app|lib)/", "", path)))[0]
     while name and name not in rows:
         name = os.path.dirname(name)
     return name or None
 
 
 def sources(root: Path, rows: Rows) -> list[str]:
-    folders = {"lib"} | {module.split("/")[0] for module in rows}
+    folders = {"app", "lib"} | {module.split("/")[0] for module in rows}
     return sorted(str(path.relative_to(root)) for folder in folders for path in (root / folder).rglob("*")
                   if path.suffix in (".c", ".cpp", ".h", ".proto") and "node_modules" not in path.parts)
 

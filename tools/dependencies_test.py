@@ -30,7 +30,7 @@ class PlantedViolations(unittest.TestCase):
             "agent/logd": '"model/status.h"',
             "agent/store": '"../task/env.h"',
             "agent/task": "<agent/alloc/alloc_runner.h>",
-            "daemon": '"cli/verbs.h"',
+            "app/daemon": '"cli/verbs.h"',
             "plugin-sdk/shim": '"drover/driver.h"',
             "server-lite": '"server-lite/testing/server_fixture.h"',
             "server-lite/state": '"server-lite/fsm/fsm.h"',
@@ -38,7 +38,7 @@ class PlantedViolations(unittest.TestCase):
         for module, header in includes.items():
             (self.root / module / "planted.h").write_text(f"#pragma once\n#include {header}\n")
         self.assertCountEqual([line.split(" may not include")[0] for line in self.findings().splitlines()],
-                              [f"{module}/planted.h:2: {module}" for module in includes])
+                              [f"{module}/planted.h:2: {module.removeprefix('app/')}" for module in includes])
 
     def test_declared_cycles(self) -> None:
         table = self.root / dependencies.TABLE

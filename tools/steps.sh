@@ -42,11 +42,11 @@ remove_stale_pch() {
     done
 }
 
-# probe_npm PRESET: leaves the web UI out of the build while its packages cannot be downloaded (ui/CMakeLists.txt).
+# probe_npm PRESET: leaves the web UI out of the build while its packages cannot be downloaded (app/ui/CMakeLists.txt).
 probe_npm() {
     ui=build/$1/ui
-    [ -z "$(find "$ui/installed" -newer ui/package-lock.json 2>/dev/null)" ] || return 0
-    mkdir -p "$ui" && cp ui/package.json ui/package-lock.json "$ui" || return
+    [ -z "$(find "$ui/installed" -newer app/ui/package-lock.json 2>/dev/null)" ] || return 0
+    mkdir -p "$ui" && cp app/ui/package.json app/ui/package-lock.json "$ui" || return
     echo "    downloading the web UI's packages (at most 2 minutes)"
     if (cd "$ui" && timeout --foreground -k 5 120 npm ci --include=dev --ignore-scripts --no-audit --no-fund \
         --no-update-notifier --prefer-offline --fetch-retries=0 --fetch-timeout=20000) >build/npm.log 2>&1; then

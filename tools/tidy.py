@@ -24,7 +24,7 @@ DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/", 
         "tests/released/1e678f71/", "tests/released/e356be77/")
 # Banned in rooms that must be pure: no clock, thread, randomness, environment or file of their own.
 PURE = ("server-lite/membership/gossip/", "server-lite/log/raft/", "server-lite/fsm/", "server-lite/state/",
-        "server-lite/admission/", "server-lite/testing/gossip_simulation", "simulator/replay/",
+        "server-lite/admission/", "server-lite/testing/gossip_simulation", "app/simulator/replay/",
         "server-lite/scheduler/", "lib/hcl/", "lib/template/", "agent/task/task_machine", "agent/task/restart_policy",
         "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff", "agent/alloc/health",
         "agent/alloc/start_gate")
@@ -43,12 +43,12 @@ READS_MESSAGE = re.compile(MATCHES_TEXT.format(
 MESSAGE_ALIAS = re.compile(r"\b(\w+) = [\w.>()-]*(?:\.|->)message\(\);")
 # These derive typed values from the texts of older versions, or reword errors for the terminal.
 MESSAGE_TRANSLATORS = ("lib/ports/reason_codec.cpp", "lib/model/endings.cpp", "lib/model/volume_refusal.h",
-                       "cli/framework/error_text.cpp", "cli/job/plain_error.cpp")
+                       "app/cli/framework/error_text.cpp", "app/cli/job/plain_error.cpp")
 # These match the errors of other programs, which have no reason.
 READS_FOREIGN_ERRORS = (
-    "agent/host/driver.h", "agent/host/supervisor_device.cpp", "cli/doctor/gpu_checks.cpp",  # plugins
-    "cli/submit/terminal_session.cpp", "migrate/start/start_check.cpp",  # plugins
-    "cli/doctor/bridge_checks.cpp", "cli/doctor/checks.h", "drivers/images/pull.cpp",  # iptables, the kernel, skopeo
+    "agent/host/driver.h", "agent/host/supervisor_device.cpp", "app/cli/doctor/gpu_checks.cpp",  # plugins
+    "app/cli/submit/terminal_session.cpp", "app/migrate/start/start_check.cpp",  # plugins
+    "app/cli/doctor/bridge_checks.cpp", "app/cli/doctor/checks.h", "drivers/images/pull.cpp",  # iptables, the kernel, skopeo
     "drivers/bundle/container_driver.cpp", "drivers/docker/docker_start.cpp",  # runc, Docker
     "devices/nvidia/gpu_watch.cpp", "server-lite/auth/login/oidc.cpp",  # NVML, identity providers
     "server-lite/log/etcd/client.cpp", "server-lite/log/etcd/lead.cpp")
@@ -81,8 +81,8 @@ BY_DESCRIPTOR = re.compile(r"\bproc_path\(\)|\bAT_EMPTY_PATH\b")
 TRUSTED = "// trusted path: "
 # nlohmann's parser and serializer are slow to compile, so product code calls them through lib/base/json.h.
 JSON_CALL = re.compile(r"(?:\.|->)dump\(|\b(?:(?:ordered_)?json|Json|Claims|Document|Record)::(?:parse|accept)\(")
-JSON_CALLERS = ("lib/base/json.cpp", "lib/base/log.cpp", "api/audit/trail.cpp")  # the last two write ordered_json
-TEST_CODE = re.compile(r"^(tests|bench|examples)/|(_test|_fuzz|_fixture|/test_\w+)\.(cpp|h)$")
+JSON_CALLERS = ("lib/base/json.cpp", "lib/base/log.cpp", "app/api/audit/trail.cpp")  # the last two write ordered_json
+TEST_CODE = re.compile(r"^(tests|examples)/|(_test|_fuzz|_fixture|/test_\w+)\.(cpp|h)$")
 
 
 def files():
@@ -101,7 +101,7 @@ def check_source(path, text, findings):
     if path.endswith(".h") and "#pragma once" not in text:
         findings.append(f"{path}:1: no #pragma once")
     pure = any(path.startswith(p) for p in PURE) and not path.endswith("_test.cpp")
-    given = (path.startswith(("server-lite/", "simulator/")) and not path.startswith(RUNTIME)
+    given = (path.startswith(("server-lite/", "app/simulator/")) and not path.startswith(RUNTIME)
              and not path.endswith(("_test.cpp", "_bench.cpp", "_fixture.h", "/testing.h")))
     for number, line in enumerate(lines, 1):
         if len(line) > 120:
@@ -154,7 +154,7 @@ def check_listed(all_files, findings):
     lists = {p: open(os.path.join(ROOT, p)).read() for p in all_files
              if p.endswith("CMakeLists.txt") or p.endswith(".cmake")}
     for path in all_files:
-        if not path.endswith((".cpp", ".c")) or path.startswith("cli/plugin/templates/"):  # embedded by a glob
+        if not path.endswith((".cpp", ".c")) or path.startswith("app/cli/plugin/templates/"):  # embedded by a glob
             continue
         name = os.path.basename(path)
         stem = re.sub(r"(_test|_fuzz)?\.(cpp|c)$", "", name)

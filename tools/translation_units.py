@@ -10,7 +10,7 @@ from typing import Iterable, NamedTuple
 from dependencies import INCLUDE
 
 IMPORT = re.compile(r'^import (?:public )?"([^"]+)"', re.M)
-INCLUDE_ROOTS = (".", "lib", "plugin-sdk/include")
+INCLUDE_ROOTS = (".", "app", "lib", "plugin-sdk/include")
 
 
 class Unit(NamedTuple):

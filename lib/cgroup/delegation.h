@@ -9,7 +9,7 @@
 
 namespace drover::cgroup {
 
-// The unit that holds all tasks; see packaging/drover-tasks.service.
+// The unit that holds all tasks; see tools/packaging/drover-tasks.service.
 inline constexpr const char* kTasksUnit = "drover-tasks.service";
 
 // Returns true if `parent` lies directly in that unit's cgroup.

@@ -46,7 +46,7 @@ class Machine:
         shutil.copy("/etc/ld.so.cache", self.root / "etc")
         (self.root / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n")
         (self.root / "etc/group").write_text("root:x:0:\nnogroup:x:65534:\n")
-        shutil.copyfile(f"{SOURCE}/packaging/agent.hcl", self.config / "agent.hcl")
+        shutil.copyfile(f"{SOURCE}/tools/packaging/agent.hcl", self.config / "agent.hcl")
         (self.config / "test.hcl").write_text(f"""
 autopilot {{
   server_stabilization_time = "1s"

@@ -15,7 +15,8 @@ class ArchiveSetup(unittest.TestCase):
     def test_init_starts_an_unprivileged_server_and_can_be_repeated(self) -> None:
         with Machine() as machine:
             copy_programs(machine, "bin/drover", target=PREFIX)
-            machine.copy(f"{SOURCE}/packaging", f"{PREFIX}/share/drover", "drover.service", "drover-tasks.service")
+            machine.copy(f"{SOURCE}/tools/packaging", f"{PREFIX}/share/drover", "drover.service",
+                         "drover-tasks.service")
             machine.run(f"{DROVER} cluster init; systemctl is-enabled drover")
             agent = machine.run(MAIN_PID)
             self.assertEqual(machine.run(f"ps -o ruser= {agent}"), "drover")

@@ -10,7 +10,7 @@ from pathlib import Path
 from require import BUILD, SOURCE
 
 INPUTS = {BUILD: ("bin/*", "lib/drover/plugins/*", "libexec/**/*", "CPackConfig.cmake", "cmake_install.cmake"),
-          SOURCE: ("LICENSE", "README.md", "cmake/*", "docs/**/*", "examples/**/*", "packaging/**/*")}
+          SOURCE: ("LICENSE", "README.md", "cmake/*", "docs/**/*", "examples/**/*", "tools/packaging/**/*")}
 
 
 def package() -> Path:

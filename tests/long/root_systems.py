@@ -69,7 +69,7 @@ def imitate_rhel9(root: Path) -> None:
 
 def unpack_arm64(root: Path) -> None:
     """Unpacks Debian for arm64. Its packages' scripts cannot run here, so this does the few steps that matter."""
-    run(SOURCE / "packaging/unpack-arm64", root, *MACHINE_PACKAGES, *"""base-files base-passwd bash busybox-static
+    run(SOURCE / "tools/packaging/unpack-arm64", root, *MACHINE_PACKAGES, *"""base-files base-passwd bash busybox-static
         coreutils dash diffutils dpkg findutils grep libc-bin linux-image-cloud-arm64 sed tar util-linux""".split())
     for name in ("passwd", "group"):
         shutil.copy(root / f"usr/share/base-passwd/{name}.master", root / "etc" / name)

@@ -17,7 +17,7 @@ class GlibcVersion(unittest.TestCase):
         subprocess.run([build_runtime_probe(self.dir, "-static-libgcc", "-static-libstdc++", *options)], check=True)
 
     def tool(self, action: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([Path(SOURCE, "packaging/glibc_version.py"), action, self.dir], capture_output=True,
+        return subprocess.run([Path(SOURCE, "tools/packaging/glibc_version.py"), action, self.dir], capture_output=True,
                               text=True, check=False)
 
     def test_a_newer_symbol_fails_the_check_and_is_named(self) -> None:

@@ -20,7 +20,7 @@ from external_server import ExternalServer
 from require import require_program
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-PACKAGING = os.path.join(HERE, "..", "..", "packaging")
+PACKAGING = os.path.join(HERE, "..", "..", "tools", "packaging")
 RULES = os.path.join(PACKAGING, "prometheus-rules.yml")
 PUBLISH = """
 telemetry {

@@ -20,7 +20,7 @@ from ports import free_ports
 
 TAB, ENTER, CONTROL, ESCAPE, END, DOWN, RIGHT = "\ue004", "\ue007", "\ue009", "\ue00c", "\ue010", "\ue015", "\ue014"
 BACKSPACE = "\ue003"
-# The directory in which the build has installed the packages of ui/package-lock.json.
+# The directory in which the build has installed the packages of app/ui/package-lock.json.
 PACKAGES = os.environ.get("DROVER_UI_PACKAGES", f"{BUILD}/ui")
 CONTROLS = "a, button"
 FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",

@@ -2,9 +2,9 @@
 // Tests the web UI's pure functions, without a browser.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { volumesOf } from '../../ui/src/data/model.js';
-import { restartInTurn } from '../../ui/src/data/restart.js';
-import { allocDetails, healthCounts, healthFilters, jobHealth } from '../../ui/src/data/summaries.js';
+import { volumesOf } from '../../app/ui/src/data/model.js';
+import { restartInTurn } from '../../app/ui/src/data/restart.js';
+import { allocDetails, healthCounts, healthFilters, jobHealth } from '../../app/ui/src/data/summaries.js';
 
 test('filters count runs apart from the jobs that they are folded under', () => {
   const job = (ID, Status, ParentID = '') => ({ ID, Status, ParentID, Namespace: 'default' });

@@ -24,7 +24,7 @@ HTML = "<img src=x onerror=document.title=1><b>bold</b>"
 # Keeps nodes from being marked down on a busy machine, or after a test has killed their agent.
 LONG_GRACE = '\nserver {\n heartbeat_grace = "1h"\n}\n'
 FITS = "return [...document.querySelectorAll('html, main, dialog')].every((e) => e.scrollWidth <= e.clientWidth)"
-DEV_SERVER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "ui", "dev.mjs")
+DEV_SERVER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "app/ui/dev.mjs")
 MACHINES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "gpu", "machines")
 # Makes an agent and its NVIDIA plugin see the fake machine from tests/gpu.
 EIGHT_GPUS = {"LD_LIBRARY_PATH": f"{drover.BUILD}/lib/drover/fake-nvml",
@@ -86,7 +86,7 @@ class PageTest(unittest.TestCase):
 
     @classmethod
     def origin(cls) -> str:
-        """Returns the web UI's origin: the agent or, with DROVER_UI_DEV=1, ui/dev.mjs in front of it."""
+        """Returns the web UI's origin: the agent or, with DROVER_UI_DEV=1, app/ui/dev.mjs in front of it."""
         address = str(cls.agent.address)
         if os.environ.get("DROVER_UI_DEV") and address not in cls.dev_servers:
             server = cls.stack.enter_context(

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Joins the descriptions in endpoints/*.toml with the route tables in api/routes and the RPCs' policies."""
+"""Joins the descriptions in endpoints/*.toml with the route tables in app/api/routes and the RPCs' policies."""
 import re
 import tomllib
 from dataclasses import dataclass, field
@@ -46,7 +46,7 @@ class Endpoint:
 
 
 def read_routes() -> Routes:
-    source = "".join(path.read_text() for path in sorted(ROOT.glob("api/routes/*.cpp")) if "_test" not in path.name)
+    source = "".join(path.read_text() for path in sorted(ROOT.glob("app/api/routes/*.cpp")) if "_test" not in path.name)
     stubs = {"not_supported", *STUB_HANDLER.findall(source)}
     routes = Routes({}, [], set(PARAMETER_USE.findall(source)))
     for method, pattern, handler, capability in ROUTE_ROW.findall(source):
@@ -77,7 +77,7 @@ def complete(endpoint: Endpoint, schema: Schema, routes: Routes) -> None:
         sentence(spec.get("description", ""), f"the parameter {parameter} of {name}")
     endpoint.route = endpoint.route or re.sub(r"\{\w+\}", "*", name)
     if endpoint.route not in routes.capabilities:
-        raise SourceError(f"{name} is described, but api/routes has no such route")
+        raise SourceError(f"{name} is described, but app/api/routes has no such route")
     required = routes.capabilities[endpoint.route]
     if endpoint.rpc or endpoint.path.startswith(("/v1/client/", "/v1/job")):
         endpoint.common.append("scope")

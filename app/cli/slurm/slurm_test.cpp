@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+// The rules of Slurm's commands. tests/slurm compares the commands themselves with Slurm.
+#include <gmock/gmock.h>
+#include <sys/socket.h>
+
+#include <future>
+#include <numeric>
+#include <random>
+#include <set>
+
+#include "base/file_pattern.h"
+#include "base/files.h"
+#include "base/number_list.h"
+#include "cli/slurm/job_fields.h"
+#include "cli/slurm/step_channel.h"
+#include "cli/slurm/step_plan.h"
+
+namespace drover::cli::slurm {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+Options parsed(const std::string& command, const std::string& line) {
+    Options options(command);
+    const auto rest = options.parse(split(line, ' '));
+    EXPECT_TRUE(rest) << rest.error().message();
+    return options;
+}
+
+TEST(SlurmOptions, DirectivesEndAtTheFirstCommand) {
+    Options options("sbatch");
+    ASSERT_TRUE(options.parse_directives(
+        "#!/bin/sh\n\n#SBATCH -J 'a #b' --mem 1G # -c 9\n##SBATCH -N2\ntrue\n#SBATCH -c4\n"));
+    options.override_with(parsed("sbatch", "--mem-per-c=2G"));
+    EXPECT_EQ(options.text("job-name"), "a #b");
+    EXPECT_EQ(options.text("mem-per-cpu"), "2G");
+    EXPECT_FALSE(options.has("mem") || options.has("nodes") || options.has("cpus-per-task"));
+    EXPECT_THAT(options.parse_directives("#!/bin/sh\n#SBATCH --typo").error().message(),
+                HasSubstr("line 2: unrecognized option '--typo'"));
+}
+
+TEST(SlurmOptions, EachHasOneRowAndNoneIsDroppedSilently) {
+    for (const std::string command : {"sbatch", "srun", "squeue", "sacct", "scancel", "sinfo"}) {
+        std::set<std::string> seen;
+        for (const auto& row : option_table()) {
+            if (!row_applies(row, command)) continue;
+            for (const auto& spelling : split(join(option_spellings(row), " "), ' ')) {
+                EXPECT_TRUE(seen.insert(spelling).second) << command << " " << spelling;
+                if (row.handling == Handling::Applied) continue;
+                const auto warnings = parsed(command, spelling + " 1").review(true);
+                EXPECT_TRUE(row.handling == Handling::Refused ? !warnings : warnings.value().size() == 1)
+                    << spelling;
+            }
+        }
+    }
+}
+
+TEST(SlurmOptions, ListsAndPatterns) {
+    EXPECT_THAT(expand_host_list("r[1-2]n[09-10],x").value(),
+                ElementsAre("r1n09", "r1n10", "r2n09", "r2n10", "x"));
+    for (const char* bad : {"a[1", "a[]", "a[2-1]", "a[1-999][1-999]"})
+        EXPECT_FALSE(expand_host_list(bad)) << bad;
+    EXPECT_EQ(expand_file_pattern("%3j-%3x-%%j-%q%", {{'j', "7"}, {'x', "%j"}}), "007-%j-%j-%q%");
+    std::mt19937 random(1);
+    for (int round = 0; round < 500; ++round) {
+        std::vector<int64_t> numbers = {round};
+        while (random() % 10 != 0) numbers.push_back(numbers.back() + 1 + static_cast<int64_t>(random() % 3));
+        EXPECT_EQ(parse_number_list(format_number_list(numbers)), numbers);
+    }
+}
+
+TEST(SlurmShape, AJobGetsAtLeastWhatItAsksFor) {
+    std::mt19937 random(2);
+    const std::vector<NodeSize> nodes(4, {16, 4, 1000});
+    for (int round = 0; round < 500; ++round) {
+        std::string line = "-Q";
+        for (const char* option : {"-N", "-n", "-c", "-G", "--ntasks-per-node=", "--gres=gpu:a100:",
+                                   "--gpus-per-task=", "--cpus-per-gpu="})
+            if (random() % 3 == 0) line += fmt::format(" {}{}", option, 1 + random() % 9);
+        SCOPED_TRACE(line);
+        const auto counts = read_counts(parsed("sbatch", line));
+        if (!counts) continue;
+        const auto [tasks, node] = shape_job(*counts, nodes).value();
+        EXPECT_TRUE(counts->tasks == 0 || std::reduce(tasks.begin(), tasks.end()) == counts->tasks);
+        EXPECT_GE(node.gpus * std::ssize(tasks), counts->gpus);
+        EXPECT_GE(node.gpus, std::max(counts->gpus_per_node, tasks[0] * counts->gpus_per_task));
+        EXPECT_GE(node.cpus, std::max(tasks[0] * counts->cpus_per_task, node.gpus * counts->cpus_per_gpu));
+    }
+    EXPECT_THAT(shape_job(read_counts(parsed("sbatch", "-n40")).value(), nodes).value().tasks,
+                ElementsAre(14, 13, 13));
+}
+
+TEST(SlurmSteps, ParallelStepsShareNoGpuAndWaitForEachOther) {
+    const init::Entries job = {
+        {"SLURM_JOB_NODELIST", "a,b"}, {"SLURM_CPUS_ON_NODE", "8"}, {"SLURM_GPUS_ON_NODE", "2"}};
+    const auto path = fmt::format("{}/steps-{}", ::testing::TempDir(), ::getpid());
+    const auto plan = [&](const std::string& line) {
+        return plan_step(read_step_request(parsed("srun", line), job, job).value(), path).value();
+    };
+    std::map<std::pair<size_t, int64_t>, StepPlan> steps;
+    for (int i = 0; i < 4; ++i) {
+        auto step = plan("-n1 --gres=gpu:1");
+        const std::pair place(step.nodes.at(0).position, step.nodes[0].gpus.at(0));
+        EXPECT_TRUE(steps.emplace(place, std::move(step)).second);
+    }
+    EXPECT_TRUE(plan("-n1 --gres=gpu:1").nodes.empty());
+    EXPECT_EQ(plan("--overlap --gres=gpu:1").nodes.size(), 2u);
+    steps.erase({1, 1});
+    EXPECT_THAT(plan("-n1 --gres=gpu:1").nodes.at(0).gpus, ElementsAre(1));
+    EXPECT_FALSE(read_step_request(parsed("srun", "-n17"), job, job));
+    EXPECT_TRUE(remove_tree(path));
+}
+
+TEST(SlurmSteps, AChannelNeedsTheRunsKey) {
+    std::signal(SIGPIPE, SIG_IGN);
+    const auto key = new_step_key().value();
+    for (const auto& offered : {key, new_step_key().value()}) {
+        std::array<int, 2> ends{};
+        ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM, 0, ends.data()), 0);
+        StepChannel client{UniqueFd(ends[0])}, server{UniqueFd(ends[1])};
+        auto accepted =
+            std::async(std::launch::async, [&] { return server.secure(StepChannel::Side::Server, key); });
+        EXPECT_EQ(client.secure(StepChannel::Side::Client, offered).has_value(), offered == key);
+        EXPECT_EQ(accepted.get().has_value(), offered == key);
+        const std::string data(1u << 20, 'x');
+        client.send({FrameType::Input, 3, data});
+        std::optional<Frame> frame;
+        for (; !frame && server.is_open(); frame = server.receive()) {
+            client.transfer();
+            server.transfer();
+        }
+        EXPECT_EQ(frame && frame->data == data, offered == key);
+    }
+}
+
+TEST(SlurmRows, ACollectedArrayListsAllItsValues) {
+    model::Run run;
+    run.set_number(10);
+    run.set_max_concurrent(3);
+    run.set_array_values("2-6:2");
+    run.mutable_counts()->insert({{"succeeded", 2}, {"failed", 1}});
+    auto& range = *run.add_indexes();
+    range.set_first(1);
+    range.set_last(1);
+    range.set_status("failed");
+    range.mutable_usage()->set_memory_kills(1);
+    std::string text;
+    for (const auto& row : rows_of(run)) text += fmt::format("{} {} {};", row.id(), row.number(), row.state);
+    EXPECT_EQ(text, "10_2 10 COMPLETED;10_4 11 OUT_OF_MEMORY;10_6 12 COMPLETED;");
+}
+
+TEST(SlurmReference, ThePageHasTheCurrentTables) {
+    const std::string path = "docs/reference/slurm.md",
+                      mark = "<!-- generated by app/cli/slurm/slurm_test.cpp -->\n";
+    const auto page = read_file(path).value();
+    auto wanted = page.substr(0, page.find(mark)) + mark +
+                  "\n| commands | options | handling | note |\n|---|---|---|---|\n";
+    for (const auto& row : option_table())
+        wanted += fmt::format("| {} | `{}` | {} | {} |\n", replace_all(row.commands, " ", ", "),
+                              join(option_spellings(row), "`, `"), handling_name(row.handling),
+                              replace_all(row.note, "|", "\\|"));
+    wanted +=
+        "\n## Fields\n\n`sacct --format` and `squeue --Format` take these names, and `squeue --format` the "
+        "letters:\n";
+    for (const auto& field : job_fields())
+        wanted += fmt::format("`{}`{}\n", field.names, &field == &job_fields().back() ? '.' : ',');
+    if (std::getenv("DROVER_GOLDEN_REWRITE") != nullptr)
+        EXPECT_TRUE(write_file(path, wanted, 0644));
+    else
+        EXPECT_EQ(page, wanted) << "regenerate: DROVER_GOLDEN_REWRITE=1 ctest --preset release -R cli_submit";
+}
+
+}  // namespace
+}  // namespace drover::cli::slurm

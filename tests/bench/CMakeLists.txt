@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: Apache-2.0
+
+add_executable(plugin_numbers EXCLUDE_FROM_ALL plugin_numbers.cpp)
+target_link_libraries(plugin_numbers PRIVATE drover_flags drover_agent_host drover_sdk_testing drover_base drover_cgroup)
+drover_use_pch(plugin_numbers FULL PRIVATE)
+add_executable(log_writer EXCLUDE_FROM_ALL log_writer.cpp)
+target_link_libraries(log_writer PRIVATE drover_flags)
+add_executable(cluster_clients EXCLUDE_FROM_ALL cluster_clients.cpp)
+target_link_libraries(cluster_clients PRIVATE drover_flags drover_agent_link)
+drover_use_pch(cluster_clients FULL PRIVATE)
+add_executable(server_bench EXCLUDE_FROM_ALL server_bench.cpp)
+target_link_libraries(server_bench PRIVATE drover_simulation drover_jobspec PkgConfig::JEMALLOC)
+drover_use_pch(server_bench FULL PRIVATE)
+add_executable(drover-bench-scheduler EXCLUDE_FROM_ALL scheduler_bench.cpp
+  ${PROJECT_SOURCE_DIR}/app/simulator/machine.cpp)
+target_link_libraries(drover-bench-scheduler PRIVATE drover_server_fsm drover_server_scheduler PkgConfig::JEMALLOC)
+drover_use_pch(drover-bench-scheduler FULL PRIVATE)
+add_executable(trace_bench EXCLUDE_FROM_ALL trace_bench.cpp)
+target_link_libraries(trace_bench PRIVATE drover_replay PkgConfig::JEMALLOC)
+drover_use_pch(trace_bench FULL PRIVATE)
