@@ -22,7 +22,7 @@ model::Node machine_of(const char* variable, const std::string& value) {
 
 model::Node machine_in(const char* file) {
     return machine_of("HWLOC_XMLFILE",
-                      fmt::format("{}/tests/gpu/machines/{}", ::getenv("DROVER_SOURCE_DIR"), file));
+                      fmt::format("{}/tests/e2e/gpu/machines/{}", ::getenv("DROVER_SOURCE_DIR"), file));
 }
 
 // Returns "socket/NUMA node/L3/physical core" for a CPU.

@@ -8,7 +8,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, folder) for folder in ("support", "interop", "host")]
+sys.path[:0] = [os.path.join(HERE, folder) for folder in ("support", "e2e/interop", "host")]
 import build  # noqa: E402
 import driver_guest  # noqa: E402
 import guest  # noqa: E402
@@ -16,11 +16,11 @@ from host_image import BASE, FULL, NFS  # noqa: E402
 from require import BUILD  # noqa: E402
 
 GO_PROGRAMS = {  # Maps each program's file name in BUILD/go to its package directory under tests/.
-    "check-history": "cluster/history",
-    "consul-client": "discovery/client",
-    "csi-dirs": "csi/plugin",
+    "check-history": "e2e/cluster/history",
+    "consul-client": "e2e/discovery/client",
+    "csi-dirs": "e2e/csi/plugin",
     "etcd-raft": "sim/raft/etcd",
-    "random-templates": "interop/template",
+    "random-templates": "e2e/interop/template",
 }
 
 
@@ -33,7 +33,7 @@ def build_go_programs() -> None:
         print(f"    tests/{package}", flush=True)
         build.run(go, "build", "-mod=readonly", "-buildvcs=false", "-o", os.path.join(BUILD, "go", name), ".",
                   cwd=os.path.join(HERE, package))
-    print("    tests/interop", flush=True)
+    print("    tests/e2e/interop", flush=True)
     build.build()
 
 

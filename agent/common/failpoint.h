@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Failpoints: named places where the agent kills itself with SIGKILL, for tests/restart. Set
+// Failpoints: named places where the agent kills itself with SIGKILL, for tests/e2e/restart. Set
 // DROVER_FAILPOINT=name, or name:N for the Nth hit. They are always compiled in, and cost one flag load when
 // unset.
 //

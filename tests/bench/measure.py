@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Callable
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path += [str(ROOT / "tests" / folder) for folder in ("support", "cluster", "compat", "csi", "long", "launcher")]
+sys.path += [str(ROOT / "tests" / folder)
+             for folder in ("support", "e2e/cluster", "e2e/compat", "e2e/csi", "long", "launcher")]
 import acl_cost  # noqa: E402
 import cluster_scale  # noqa: E402
 import container_cost  # noqa: E402
@@ -119,7 +120,7 @@ def main() -> int:
     targets = [program for name in names for program in PROGRAMS.get(name, [])]
     if subprocess.call(["cmake", "--build", BUILD, "--target", "drover_product", *targets]) != 0:
         return 1
-    if "slurm" in names and subprocess.call([ROOT / "tests/slurm/install"]) != 0:
+    if "slurm" in names and subprocess.call([ROOT / "tests/e2e/slurm/install"]) != 0:
         return 1
     RESULTS.mkdir(exist_ok=True)
     failed = []

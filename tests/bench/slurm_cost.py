@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Times the same Slurm commands on drover and on Debian's Slurm, with the clusters of tests/slurm.
+"""Times the same Slurm commands on drover and on Debian's Slurm, with the clusters of tests/e2e/slurm.
 
 Both have two nodes with 16 simulated CPUs each. Slurm keeps accounting records, as drover does, but has no cgroups and
 no isolation. drover has ACLs, and runs each job in a container.
@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from statistics import median
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/slurm"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/e2e/slurm"))
 from batch_cluster import CPUS, BatchCluster  # noqa: E402
 from drover import wait_for  # noqa: E402
 from drover_cluster import DroverCluster  # noqa: E402

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Cloud auto-join against a fake cloud, and `config validate`. tests/compat covers Consul and exec=."""
+"""Cloud auto-join against a fake cloud, and `config validate`. tests/e2e/compat covers Consul and exec=."""
 import contextlib
 import os
 import unittest

@@ -240,7 +240,7 @@ task "ending" {{
         self.assertIn("libexpected-dev", done.stderr)
 
     def test_6_under_go_plugin(self):
-        """A host in Go that plays Nomad: tests/interop/host."""
+        """A host in Go that plays Nomad: tests/e2e/interop/host."""
         device = json.dumps({"kind": [{"type": "null", "paths": ["/dev/null"], "attributes": {"depth": "endless"}}]})
         done = run_go_host({
             "DROVER_INTEROP_DRIVER": os.path.join(self.out, "drover-driver-script"), "DROVER_INTEROP_TASK": "script",

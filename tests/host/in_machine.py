@@ -12,8 +12,7 @@ from machine import Machine
 from require import BUILD, SOURCE, require_prepared, require_program
 
 PROGRAMS = ("bin/drover", "lib/drover/*plugins/drover-*", "libexec/drover/drover-*")
-SOURCES = ("agent/wiring.cpp", "examples", "tests/cluster", "tests/compat", "tests/csi", "tests/e2e", "tests/launcher",
-           "tests/restart", "tests/support")
+SOURCES = ("agent/wiring.cpp", "examples", "tests/e2e", "tests/launcher", "tests/support")
 
 
 def main() -> None:

@@ -30,7 +30,7 @@ EXIT_GRACE_SECONDS = 10
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 CLI_VARIABLES = ("DROVER_ADDR", "DROVER_NAMESPACE", "DROVER_REGION", "DROVER_TOKEN")
 # Tests can import the modules in these folders of tests/, and those in their own folder.
-SHARED_FOLDERS = ("support", "cluster", "compat", "csi", "host", "isolation", "launcher")
+SHARED_FOLDERS = ("support", "e2e/cluster", "e2e/compat", "e2e/csi", "host", "e2e/isolation", "launcher")
 
 
 class NoIsolation(Exception):

@@ -12,14 +12,14 @@ from pathlib import Path
 from steps import SOURCE, announce, launch, run
 
 CACHE = SOURCE / "build/releases"
-FAULTS_TEST = str(SOURCE / "tests/cluster/faults_test.py")
+FAULTS_TEST = str(SOURCE / "tests/e2e/cluster/faults_test.py")
 UPGRADE_TEST = str(SOURCE / "tests/long/upgrade_test.py")
 TARGETS = ("drover", "drover-driver-exec", "drover-driver-raw_exec", "drover-logd", "drover-shim")
 # Each scenario's command, as the arguments that go before and after the path of the released binary.
 SCENARIOS: dict[str, tuple[list[str], list[str]]] = {
     "upgrade": ([UPGRADE_TEST], []),
     "upgrade_under_load": ([UPGRADE_TEST], ["-k", "under_load"]),
-    "rollback": ([str(SOURCE / "tests/cluster/rollback_test.py")], []),
+    "rollback": ([str(SOURCE / "tests/e2e/cluster/rollback_test.py")], []),
     "linearizable": ([FAULTS_TEST, "--servers"], ["test_each_is_restarted_in_turn"]),
     "client": ([FAULTS_TEST, "--node"], ["test_a_node_hears_from_some_servers_only", "test_the_leader_is_killed",
                                          "test_all_are_killed_at_once", "test_each_is_restarted_in_turn"]),

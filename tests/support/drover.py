@@ -74,7 +74,7 @@ class Agent:
         self.program = DROVER
         self.dir = tempfile.mkdtemp(prefix="drover-test-")
         self.data_dir = os.path.join(self.dir, data_dir or "data")
-        self.host = host  # of tests/cluster/network.py; None: this machine
+        self.host = host  # of tests/e2e/cluster/network.py; None: this machine
         self.ip = host.address if host else "127.0.0.1"
         self.http, self.rpc, self.serf = free_ports(3)
         self.cgroup = "drover-" + os.path.basename(self.dir)

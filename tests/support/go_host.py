@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs tests/interop/host, which drives plugins through go-plugin as Nomad does."""
+"""Runs tests/e2e/interop/host, which drives plugins through go-plugin as Nomad does."""
 import os
 import subprocess
 import tempfile

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clusters with ACLs, mutual TLS, a variable, and on each client a running task whose template reads it.
 
-Prefer RecommendedCluster (tests/cluster) to ManualCluster, unless a handwritten configuration is the test's subject."""
+Prefer RecommendedCluster (tests/e2e/cluster) to ManualCluster, unless a handwritten configuration is the test's
+subject."""
 import abc
 import contextlib
 import pathlib

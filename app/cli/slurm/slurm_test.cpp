@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The rules of Slurm's commands. tests/slurm compares the commands themselves with Slurm.
+// The rules of Slurm's commands. tests/e2e/slurm compares the commands themselves with Slurm.
 #include <gmock/gmock.h>
 #include <sys/socket.h>
 

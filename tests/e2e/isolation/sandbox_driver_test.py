@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The example driver for isolated teams: built from the installed SDK, checked, installed, used and upgraded."""
+import hashlib
+import json
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+from typing import Any
+
+from drover import BUILD, DROVER, task, wait_for
+from two_teams import SharedNode, Team, shared_node
+
+EXAMPLE = Path(__file__).resolve().parents[3] / "examples/plugins/sandbox"
+RUNTIME = """#!/bin/sh
+if test -e /run/broken; then echo first line >&2; echo no licence for this host >&2; exit 1; fi
+exec runc "$@"
+"""
+
+
+class SandboxDriver(unittest.TestCase):
+    def setUp(self) -> None:
+        self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        cache = Path(BUILD, "CMakeCache.txt").read_text().splitlines()
+        compiler = next(line.split("=")[1] for line in cache if line.startswith("CMAKE_CXX_COMPILER:"))
+        self.cmake("--install", BUILD, "--prefix", "prefix", "--component", "plugin-sdk")
+        self.cmake("-S", str(shutil.copytree(EXAMPLE, self.dir / "source")), "-B", "out",
+                   f"-DCMAKE_PREFIX_PATH={self.dir}/prefix", f"-DCMAKE_CXX_COMPILER={compiler}")
+        self.cmake("--build", "out")
+        self.plugin = self.dir / "out/drover-driver-sandbox"
+
+    def cmake(self, *args: str) -> None:
+        subprocess.run(["cmake", *args], cwd=self.dir, check=True, stdout=subprocess.DEVNULL)
+
+    def install(self, node: SharedNode, ok: bool = True) -> Any:
+        checksum = hashlib.sha256(self.plugin.read_bytes()).hexdigest()
+        return node.client.cli("plugin", "install", "-sha256", checksum, str(self.plugin), ok=ok)
+
+    def test_serves_isolated_teams(self) -> None:
+        report = subprocess.run([DROVER, "plugin", "check", "-json", "-run", "isolation/", "-config",
+                                 f"{EXAMPLE}/check.hcl", str(self.plugin)], capture_output=True, check=False).stdout
+        self.assertEqual({check["Result"] for check in json.loads(report)["Checks"]}, {"pass"}, report)
+
+        node = self.enterContext(shared_node(["exec"]))
+        runtime = self.dir / "runtime"
+        runtime.write_text(RUNTIME)
+        runtime.chmod(0o755)
+        node.client.add_config('client { options = { "driver.allowlist" = "sandbox" } }\n'
+                               'plugin "sandbox" {\n config { runtime = "%s" }\n}' % runtime)
+        node.client.kill9()
+        node.client.start()
+        self.install(node)
+        script = task(driver="sandbox", Config={"script": "id -u | tee /local/id; echo script finished; sleep 3600"})
+        for level in ("baseline", "restricted"):
+            team = Team(node.agent, level, "-isolation", level)
+            self.assertEqual(team.wait_output(team.run("hello", script)), "65534\nscript finished\n")
+
+        source = self.dir / "source/sandbox_driver.cpp"
+        source.write_text(source.read_text().replace('"script"', '"renamed"'))
+        self.cmake("--build", "out")
+        self.assertRegex(self.install(node, ok=False).stderr, 'job "hello" in namespace "baseline", task "t": ')
+
+        node.client.machine.ok("touch /run/broken")
+        failed = team.run("failing", script)
+        wait_for("the launcher's reason", lambda: "with code 1: no licence for this host" in team.events(failed))
+        self.assertIn("first line", team.cli("alloc", "logs", "-stderr", failed).stdout)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

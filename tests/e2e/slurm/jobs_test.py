@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What has no counterpart in the comparison with Slurm: failures of drover's parts, the manual, and `submit`."""
+import contextlib
+import os
+import re
+import signal
+import unittest
+from pathlib import Path
+from typing import Any
+
+from batch_cluster import ACCOUNT
+from drover import Agent, wait_for
+from drover_cluster import DroverCluster
+
+MANUAL = Path(__file__).resolve().parents[3] / "docs/start/coming-from-slurm.md"
+TRAIN = "touch $SLURM_PROCID.${SLURM_RESTART_COUNT:-0}; until [ -e go ]; do sleep 0.1; done; echo done"
+
+
+class ImpatientCluster(DroverCluster):
+    server_config = 'server {\nmin_heartbeat_ttl = "2s"\nheartbeat_grace = "4s"\n}'
+
+
+class Jobs(unittest.TestCase):
+    cluster: DroverCluster
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = cls.enterClassContext(ImpatientCluster())
+
+    def setUp(self) -> None:
+        self.directory = self.cluster.directory(self.id())
+        (self.directory / "train").write_text(TRAIN)
+
+    def shell(self, script: str) -> str:
+        return self.cluster.output("set -e\n" + script, self.directory, 90).strip()
+
+    def wait_for_files(self, *names: str) -> None:
+        wait_for(names, lambda: all((self.directory / name).exists() for name in names))
+
+    def record(self, number: str) -> Any:
+        return self.cluster.server.get(f"/v1/run/{number}?namespace={ACCOUNT}")
+
+    def start_training(self) -> str:
+        number = self.shell("sbatch --parsable -N2 -o log --wrap 'srun sh train; true'")
+        self.wait_for_files("0.0", "1.0")
+        return number
+
+    def finish_training(self, number: str) -> None:
+        self.shell(f"touch go; drover job wait {number}")
+        self.assertEqual((self.directory / "log").read_text(), "done\ndone\n")
+
+    def test_the_manual(self) -> None:
+        script = re.findall(r"```sh\n(.*?)```", MANUAL.read_text(), re.S)[0]
+        self.assertRegex(self.shell(script), r"trial 2 of trials\n(?s:.*)_3 +COMPLETED")
+        with Agent(dev=True) as dev:
+            output = self.shell(f"export DROVER_ADDR={dev.address} DROVER_NAMESPACE=default; rm trial-*\n{script}")
+        self.assertIn("trial 2 of trials", output)
+
+    def test_a_step_outlives_its_agents_and_a_disconnect(self) -> None:
+        number = self.start_training()
+        server, clients = self.cluster.server, list(self.cluster.clients.values())
+        clients[0].kill9()
+        wait_for("the disconnect", lambda: "disconnected" in {node["Status"] for node in server.get("/v1/nodes")})
+        clients[1].kill9()
+        server.stop(signal.SIGKILL)
+        server.start(ready=False)
+        for client in clients:
+            client.start()
+        self.finish_training(number)
+        self.assertEqual([index["Attempts"] for index in self.record(number)["Indexes"]], [1, 1])
+
+    def test_losing_the_second_node_requeues_the_whole_job(self) -> None:
+        number = self.start_training()
+        node = self.record(number)["Indexes"][1]["NodeName"]
+        self.cluster.server.cli("node", "drain", "-enable", "-force", "-yes", node)
+        wait_for("the requeue", lambda: self.shell(f"squeue -h -j {number} -o %T") == "PENDING")
+        self.cluster.server.cli("node", "eligibility", "-enable", node)
+        self.wait_for_files("0.1", "1.1")
+        self.finish_training(number)
+
+    def test_a_crash_of_either_node_requeues_the_whole_job(self) -> None:
+        number = self.start_training()
+        for attempt, rank in ((1, 1), (2, 0)):
+            client = self.cluster.clients[self.record(number)["Indexes"][rank]["NodeName"]]
+            client.kill9()
+            for pid in client.processes():  # so that none records the end of another
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGSTOP)
+            client.kill_the_rest()
+            client.start()
+            self.wait_for_files(f"0.{attempt}", f"1.{attempt}")
+        self.finish_training(number)
+
+    def test_a_gang_that_requeues_itself_gets_a_new_limit(self) -> None:
+        script = '[ "$SLURM_RESTART_COUNT" ] || { sleep 2; srun -r1 -n1 scontrol requeue $SLURM_JOB_ID; }'
+        limits = self.shell(f"sbatch -QW -N2 -t5 --wrap 'echo $DROVER_DEADLINE >>limits; {script}'; cat limits")
+        first, second = map(int, limits.split())
+        self.assertGreaterEqual(second, first + 2)
+
+    def test_ranks_count_or_are_recorded_as_cancelled(self) -> None:
+        script = "sh -c 'sleep $((DROVER_GANG_RANK * 6)); echo rank $DROVER_GANG_RANK'"
+        self.assertIn("rank 1", self.shell(f"drover submit -name all -defaults slurm -nodes 2 -gpus 1 {script}"))
+        self.assertRegex(self.shell("drover runs all"), r"GPU-node\d-\d +87% +100 MiB")
+        self.assertIn("they were stopped", self.shell(f"drover submit -name led -nodes 2 {script.replace('6', '60')}"))
+        self.assertRegex(self.shell("drover runs led"), r"= succeeded(?s:.*)1 succeeded, 1 cancelled")
+
+    def test_a_forwarded_port(self) -> None:
+        self.shell("drover submit -port 8888 sh -c 'exec python3 -m http.server -b 127.0.0.1 $PORT' &\n"
+                   "until curl -sfo copy 127.0.0.1:8888/train; do sleep 0.2; done; drover job cancel -mine; wait")
+        self.assertEqual((self.directory / "copy").read_text(), TRAIN)
+
+
+if __name__ == "__main__":
+    unittest.main()
