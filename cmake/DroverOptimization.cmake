@@ -9,7 +9,8 @@
 set(DROVER_HOT_LIBRARIES
   drover_api drover_base drover_model drover_ports drover_proto_core drover_proto_peer drover_proto_raft drover_replay
   drover_server_broker drover_server_fsm drover_server_leader drover_server_log drover_server_rpc drover_server_runtime
-  drover_server_scheduler drover_server_state drover_simulation)
+  drover_server_diagnosis drover_server_runs drover_server_scheduler drover_server_serving drover_server_state
+  drover_simulation)
 set(DROVER_HOT_TARGETS ${DROVER_HOT_LIBRARIES} cluster_clients cluster_sim_generated_test
   drover-bench-scheduler plugin_numbers server_bench trace_bench)
 

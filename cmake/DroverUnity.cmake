@@ -8,6 +8,8 @@ set(DROVER_UNITY_GROUPS
   "place=server-lite/scheduler/place/"
   "quota=server-lite/scheduler/quota/"
   "reconcile=server-lite/scheduler/reconcile/"
+  "jobs=server-lite/endpoints/job/"
+  "operator=server-lite/endpoints/(acl|operator|variable)/"
   "hooks=agent/task/hooks/"
   "agent_flags=app/cli/agent/(agent_flags|config_validate)"
   "plugin_run=app/cli/plugin/run/"

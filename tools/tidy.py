@@ -52,6 +52,10 @@ READS_FOREIGN_ERRORS = (
     "drivers/bundle/container_driver.cpp", "drivers/docker/docker_start.cpp",  # runc, Docker
     "devices/nvidia/gpu_watch.cpp", "server-lite/auth/login/oidc.cpp",  # NVML, identity providers
     "server-lite/log/etcd/client.cpp", "server-lite/log/etcd/lead.cpp")
+# Only the table in server-lite/state/feature_level.h gives a feature its level.
+COMPARES_LEVEL = re.compile(
+    r"(?:\bfeature_level\((?:[^()]|\([^()]*\))*\)|\bfeatures(?:->|\.)level\(\)|\.feature_level\b)"
+    r"\s*(?:[<>]=?|[!=]=)\s*(?:[1-9]|k[A-Z])|\bconstexpr uint32_t k(?!(?:Base)?FeatureLevel\b)\w*Level\b")
 SEARCHES_BYTES = re.compile(r"(?:\bbytes|SerializeAsString)\(\)\.(?:r?find|contains)\(")
 # A server is given time, chance and threads by its Runtime; only what listens to the network has threads of its own.
 RUNTIME = ("server-lite/runtime/", "server-lite/rpc/tcp_listener", "server-lite/rpc/grpc_listener",
@@ -125,6 +129,8 @@ def check_text_matches(path: str, text: str, findings: list[str]) -> None:
         only_shortens = ".substr(0, " in line
         if (by_alias or READS_MESSAGE.search(line)) and not may_match and not only_shortens:
             findings.append(f"{path}:{number}: use an ErrorReason or a typed field: {line.strip()}")
+        if COMPARES_LEVEL.search(line):
+            findings.append(f"{path}:{number}: use has(state, Feature::...): {line.strip()}")
         if SEARCHES_BYTES.search(line):
             findings.append(f"{path}:{number}: read the field instead of searching bytes: {line.strip()}")
 
