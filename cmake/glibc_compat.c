@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Defines the functions that Debian 12's libraries use and glibc 2.34 lacks (tools/packaging/README.md). They are
-// weak, so that a fully static program can also link glibc's.
+// Defines the functions that Debian 12's libraries use and glibc 2.34 lacks (tools/packaging/README.md). They
+// are weak, so that a fully static program can also link glibc's.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>

@@ -48,7 +48,8 @@ MESSAGE_TRANSLATORS = ("lib/ports/reason_codec.cpp", "lib/model/endings.cpp", "l
 READS_FOREIGN_ERRORS = (
     "agent/host/driver.h", "agent/host/supervisor_device.cpp", "app/cli/doctor/gpu_checks.cpp",  # plugins
     "app/cli/submit/terminal_session.cpp", "app/migrate/start/start_check.cpp",  # plugins
-    "app/cli/doctor/bridge_checks.cpp", "app/cli/doctor/checks.h", "drivers/images/pull.cpp",  # iptables, the kernel, skopeo
+    "app/cli/doctor/bridge_checks.cpp", "app/cli/doctor/checks.h",
+    "drivers/images/pull.cpp",  # iptables, the kernel, skopeo
     "drivers/bundle/container_driver.cpp", "drivers/docker/docker_start.cpp",  # runc, Docker
     "devices/nvidia/gpu_watch.cpp", "server-lite/auth/login/oidc.cpp",  # NVML, identity providers
     "server-lite/log/etcd/client.cpp", "server-lite/log/etcd/lead.cpp")

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Simulates many clients for tests/bench/cluster_scale.py. Each has its own ServerLink and connection, registers,
-// sends heartbeats and keeps a blocking query for its allocations open. All are copies, with new IDs, of the
-// node on standard input (a /v1/node response).
+// Simulates many clients for tests/bench/cluster_scale.py. Each has its own ServerLink and connection,
+// registers, sends heartbeats and keeps a blocking query for its allocations open. All are copies, with new
+// IDs, of the node on standard input (a /v1/node response).
 //
 //   cluster_clients COUNT RPC_PORT < node.json
 //
