@@ -149,6 +149,7 @@ Status Keyring::import_key(const cluster::RootKeyBytes& given) {
         return make_error(Code::InvalidArgument,
                           "root key \"{}\" for \"{}\" with {} bytes: expected a UUID, {} and {} bytes", id,
                           given.algorithm(), given.key().size(), kKeyAlgorithm, crypto::Key::kBytes);
+    const std::lock_guard importing(import_mutex_);
     {
         const std::lock_guard lock(mutex_);
         if (const auto here = keys_.find(id); here != keys_.end()) {

@@ -4,6 +4,8 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
+#include <thread>
+
 #include "base/log.h"
 #include "proto/cluster/root_keys.pb.h"
 #include "server-lite/testing/server_fixture.h"
@@ -35,6 +37,24 @@ TEST(Keyring, DecryptionNeedsTheSameKeyAndAssociatedData) {
         EXPECT_FALSE(keys->decrypt(id, ciphertext.substr(0, i), "web")) << i;
     }
     EXPECT_EQ(*keys->decrypt(id, *keys->encrypt(id, "", ""), ""), "");
+}
+
+TEST(Keyring, ConcurrentImportsOfAKeyLeaveOneFile) {
+    const auto theirs = ring("");
+    for (int round = 0; round < 50; ++round) {
+        TempDir dir;
+        const auto ours = ring(dir.path + "/keys");
+        cluster::RootKeyBytes key;
+        ASSERT_TRUE(theirs->export_key(*theirs->make(new_uuid()), key));
+        const auto receive = [&] {
+            EXPECT_TRUE(ours->import_key(key));
+            ours->settle(key.key_id(), Keyring::Resolution::Keep);
+        };
+        std::thread pushed(receive);
+        receive();
+        pushed.join();
+        ASSERT_EQ(*list_dir(dir.path + "/keys"), std::vector{key.key_id() + ".json"});
+    }
 }
 
 TEST(Keyring, AnImportNeverReplacesAKey) {
