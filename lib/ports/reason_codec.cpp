@@ -18,6 +18,7 @@ constexpr ReasonEncoding kReasonEncodings[] = {
     {ErrorReason::NoServerReachable, "no-server-reachable", TextMatch::Prefix, "no server reachable"},
     {ErrorReason::LeaderUnreachable, "leader-unreachable", TextMatch::Prefix, "leader "},
     {ErrorReason::NoLeader, "no-leader", TextMatch::Prefix, "No cluster leader"},
+    {ErrorReason::NoLeader, "no-leader", TextMatch::Whole, "leadership was lost"},
     {ErrorReason::ShuttingDown, "shutting-down", TextMatch::Prefix, "the server is shutting down"},
     {ErrorReason::RequestExpired, "request-expired", TextMatch::Prefix, "the request ID has expired"},
     {ErrorReason::PermissionDenied, "permission-denied", TextMatch::Whole, "Permission denied"},

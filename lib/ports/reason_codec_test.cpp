@@ -20,6 +20,7 @@ TEST(ReasonCodec, TranslatesTheMessagesOfOlderVersions) {
     using enum ErrorReason;
     const std::pair<std::string_view, ErrorReason> cases[] = {
         {"No cluster leader", NoLeader},
+        {"leadership was lost", NoLeader},
         {"leader a:4647: the server is shutting down", LeaderUnreachable},
         {"no server reachable (tried a:4647): machine b was removed from the cluster", NoServerReachable},
         {"the server is shutting down", ShuttingDown},

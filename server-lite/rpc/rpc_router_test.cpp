@@ -12,6 +12,7 @@
 #include "proto/cluster/restart.pb.h"
 #include "proto/cluster/root_keys.pb.h"
 #include "server-lite/core.h"
+#include "server-lite/log/leadership_lost.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -54,7 +55,14 @@ class FakeFollowerLog final : public raft::Consensus {
     std::vector<raft::Peer> peers() const override { return {}; }
     void stop() override {}
     void start(std::string, raft::Leadership&) override {}
-    void propose(std::string, uint64_t, Done done) override { refuse(done); }
+    // Like the real logs, it fails its proposals before standing() shows that it no longer leads.
+    void propose(std::string, uint64_t, Done done) override {
+        if (standing().role != raft::Role::Leader) return refuse(done);
+        done(leadership_lost());
+        const std::lock_guard lock(mutex_);
+        leads_ = false;
+        ++lost_proposals;
+    }
     void barrier(Done done) override {
         {
             std::lock_guard lock(mutex_);
@@ -66,6 +74,8 @@ class FakeFollowerLog final : public raft::Consensus {
     void set_peer(raft::Peer, Done done) override { refuse(done); }
     void remove_peer(std::string, Done done) override { refuse(done); }
     void transfer(std::string, Done done) override { refuse(done); }
+
+    std::atomic<int> lost_proposals = 0;
 
  private:
     static void refuse(const Done& done) { done(Error(Code::Unavailable, "this server does not lead")); }
@@ -240,6 +250,14 @@ TEST_F(RpcRouterTest, WaitsWhileThereIsNoLeader) {
     const auto result = answer.get_future().get();
     ASSERT_TRUE(result) << result.error().message();
     EXPECT_EQ(jobs_at(leader_->port()), 1u);
+}
+
+TEST_F(RpcRouterTest, RepeatsAWriteThatLostItsLeader) {
+    log_->claim_stale_leadership(leader_->rpc_address());
+    const auto result = ports::call_sync<JobRegisterResponse>(*router_, "Job.Register", registration("web"));
+    ASSERT_TRUE(result) << result.error().message();
+    EXPECT_EQ(log_->lost_proposals, 1);
+    EXPECT_EQ(jobs_at(leader_->port()), 1U);
 }
 
 TEST_F(RpcRouterTest, RetriesForwardedCallsAtTheNewLeader) {

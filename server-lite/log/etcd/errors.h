@@ -3,14 +3,10 @@
 #pragma once
 #include <string_view>
 
-#include "base/result.h"
+#include "server-lite/log/leadership_lost.h"
 
 namespace drover::server::etcd {
 
 inline constexpr std::string_view kEtcdComponent = "server.etcd";
-
-inline Error leadership_lost() {
-    return {Code::Cancelled, "leadership was lost"};
-}
 
 }  // namespace drover::server::etcd

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "server-lite/log/leadership_lost.h"
 
 namespace drover::server::raft {
 namespace {
@@ -11,10 +12,6 @@ namespace {
 // How long a new commit index may wait to piggyback on further entries.
 constexpr int64_t kFlushDelayNs = 2'000'000;
 constexpr int64_t kWatermarkSyncNs = 1'000'000'000;
-
-Error lost() {
-    return {Code::Cancelled, "leadership was lost"};
-}
 
 }  // namespace
 
@@ -318,7 +315,7 @@ void RaftLog::answer(const Entry& entry, Status result) {
     auto found = waiting_.extract(entry.index);
     if (!found) return;
     if (found.mapped().term != entry.term)
-        found.mapped().done(lost());
+        found.mapped().done(leadership_lost());
     else if (result)
         found.mapped().done(entry.index);
     else
@@ -360,7 +357,7 @@ void RaftLog::update_leadership() {
 // Fails all pending proposals, and reports the end of leadership.
 void RaftLog::end_term() {
     const auto& why = thread_.failure();
-    for (auto& [index, waiting] : std::exchange(waiting_, {})) waiting.done(why ? *why : lost());
+    for (auto& [index, waiting] : std::exchange(waiting_, {})) waiting.done(why ? *why : leadership_lost());
     if (why) {
         for (auto& [ticket, done] : std::exchange(reads_, {})) done(*why);
         for (auto& [index, done] : std::exchange(ready_reads_, {})) done(*why);
