@@ -15,10 +15,12 @@ uint32_t most_resumes(const std::vector<TaskView>& tasks) {
 }  // namespace
 
 // A gang's deadline is a time on the servers' clock. If this node's clock seems to differ, the limit counts
-// from the allocation's arrival instead. Should it merely have arrived late, the servers stop it in time.
+// from the allocation's arrival instead. A late arrival, as after a shutdown, is no sign of that.
 void AllocMachine::start_gang_clock(int64_t received_at_ns) {
     if (spec_.placed_at_ns == 0) return;
-    const bool skewed = model::is_skewed(received_at_ns - spec_.placed_at_ns);
+    const int64_t delay = received_at_ns - spec_.placed_at_ns;
+    const int64_t explained = std::clamp<int64_t>(delay, 0, std::max<int64_t>(0, spec_.age_ns));
+    const bool skewed = model::is_skewed(delay - explained);
     record_.set_first_started_at_ns(skewed ? received_at_ns : spec_.placed_at_ns);
 }
 

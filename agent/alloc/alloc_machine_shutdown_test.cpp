@@ -319,6 +319,27 @@ TEST(TimeLimit, CountsFromAGangsPlacementUnlessTheClocksDiffer) {
     }
 }
 
+TEST(TimeLimit, CountsFromAGangsPlacementIfTheNodeWasAway) {
+    ShutdownNode node;
+    node.add("work");
+    node.spec.max_run_duration_ns = kMinute;
+    node.spec.age_ns = 45 * kSecond;
+    node.spec.placed_at_ns = node.now() - node.spec.age_ns;
+    node.start();
+    EXPECT_EQ(node.wait(15 * kSecond - 1), "");
+    EXPECT_EQ(node.wait(1), "deregister, signal work");
+}
+
+TEST(NodeShutdown, IsReportedBeforeAGangMemberIsSignalled) {
+    ShutdownNode node;
+    node.add("work").task_spec("work").requeue = false;
+    node.task_spec("work").shutdown_notice_ns = kSecond;
+    node.start();
+    EXPECT_EQ(node.send(alloc_event::NodeShutdown{}), "deregister");
+    EXPECT_TRUE(node.interrupted("work", "node_shutdown"));
+    EXPECT_EQ(node.send("work", task_event::TimerFired{}), "signal work");
+}
+
 TEST(TimeLimit, EndsWhenTheServersStopTheGangAtItsDeadline) {
     ShutdownNode node;
     node.add("work");

@@ -85,6 +85,7 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_ti
     spec.shutdown_delay_ns = group->shutdown_delay();
     spec.max_run_duration_ns = model::alloc_time_limit(alloc, *group);
     if (alloc.has_gang()) spec.placed_at_ns = alloc.create_time();
+    spec.age_ns = alloc.handover().age_ns();
     spec.timed_out = model::stop_reason(alloc) == model::STOP_GANG_TIMED_OUT;
     spec.preempted = alloc.desired_status() == model::kAllocDesiredEvict;
     spec.stop_on_client_after_ns = group->disconnect().stop_on_client_after();

@@ -279,8 +279,7 @@ model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause) {
         not_restarting(now_ns, fmt::format("{}, so the group's requeue setting applies", cause)));
 }
 
-model::TaskEvent ended_by_shutdown(int64_t now_ns) {
-    auto event = not_requeued(now_ns, "The node's shutdown interrupted the task");
+model::TaskEvent as_shutdown(model::TaskEvent event) {
     (*event.mutable_details())[std::string(model::kShutdownDetail)] = "true";
     return event;
 }

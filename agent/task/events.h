@@ -61,7 +61,7 @@ model::TaskEvent as_interruption(model::TaskEvent event);
 // Marks a failure that a device caused. For a batch task, that is an interruption.
 model::TaskEvent as_device_fault(model::TaskEvent event, bool batch);
 model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause);  // an interruption
-model::TaskEvent ended_by_shutdown(int64_t now_ns);                     // likewise
+model::TaskEvent as_shutdown(model::TaskEvent event);  // marks a shutdown that ends the allocation
 model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns);    // 0 for a forced stop
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message);
 

@@ -64,6 +64,9 @@ struct TaskSpec {
     bool stops_when_cut_off = false;                           // the group has stop_on_client_after
     // Although `requeue` is false, an orderly shutdown is followed by a new attempt in this allocation.
     bool resumes_after_shutdown = false;
+    // How long a shutdown waits between its report and the signal. The servers must learn of it before the
+    // gang's other members fail for lack of this one.
+    int64_t shutdown_notice_ns = 0;
 };
 
 // The entry of TaskRecord.hooks that identifies the last stop warning which the task was sent.

@@ -25,7 +25,9 @@ void TaskMachine::on(const task_event::NodeShutdown&) {
 void TaskMachine::on(const task_event::Interrupt& interrupt) {
     if (may_be_running()) record_.set_signalled(true);
     if (interruptible()) {
-        show(events::interrupted(tick_.now_ns, spec_.requeue));
+        const bool ends_allocation = !spec_.requeue && !spec_.resumes_after_shutdown;
+        const auto event = events::interrupted(tick_.now_ns, spec_.requeue);
+        show(ends_allocation ? events::as_shutdown(event) : event);
         request(StopRequest::Shutdown);
         record_.set_no_shutdown_delay(interrupt.no_shutdown_delay);
         stop_when_possible();
@@ -37,7 +39,8 @@ void TaskMachine::on(const task_event::Interrupt& interrupt) {
 void TaskMachine::end_for_shutdown() {
     if (spec_.requeue || record_.start_failed()) return await_next_agent();
     if (!spec_.resumes_after_shutdown) {
-        show(events::ended_by_shutdown(tick_.now_ns));
+        show(events::as_shutdown(
+            events::not_requeued(tick_.now_ns, "The node's shutdown interrupted the task")));
         return die();
     }
     record_.set_resumes(record_.resumes() + 1);

@@ -122,7 +122,9 @@ void TaskMachine::begin_stop() {
     if (first && stop_.kills()) show(events::killing(tick_.now_ns, "", spec_.kill_timeout_ns));
     // A task that is restarted for a failed check gets no requests anyway.
     const bool delay = spec_.shutdown_delay_ns > 0 && (stop_.kills() || !stop_.counts_as_failure());
-    record_.set_stop_delayed(!delay || record_.no_shutdown_delay());
+    const int64_t wait_ns = std::max(delay ? spec_.shutdown_delay_ns : 0,
+                                     stop_.kind() == StopRequest::Shutdown ? spec_.shutdown_notice_ns : 0);
+    record_.set_stop_delayed(wait_ns == 0 || record_.no_shutdown_delay());
     if (delay && first) {
         show(record_.no_shutdown_delay()
                  ? events::skipping_shutdown_delay(tick_.now_ns, spec_.shutdown_delay_ns)
@@ -133,7 +135,7 @@ void TaskMachine::begin_stop() {
     if (record_.stop_delayed()) {
         send_stop();
     } else {
-        actions_.emplace_back(task_action::ArmTimer{spec_.shutdown_delay_ns});
+        actions_.emplace_back(task_action::ArmTimer{wait_ns});
     }
 }
 

@@ -54,6 +54,7 @@ TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& 
                    task.lifecycle().hook() == model::kLifecyclePoststop;
     spec.resumes_after_shutdown =
         !spec.requeue && model::keeps_files_after_shutdown(group) && group.gang().empty();
+    if (!spec.requeue && model::resumes_as_gang(alloc.job(), group)) spec.shutdown_notice_ns = kSecond;
     spec.stops_when_cut_off =
         group.disconnect().stop_on_client_after() > 0 && task.lifecycle().hook() != model::kLifecyclePoststop;
     return spec;

@@ -25,18 +25,17 @@ bool ended_by_interruption(const Allocation& alloc) {
     return cause == END_INTERRUPTED || cause == END_DISCONNECTED;
 }
 
-bool ended_by_shutdown(const Allocation& alloc) {
+bool is_shut_down(const Allocation& alloc) {
     const auto is_shutdown = [](const TaskEvent& event) {
         return event.details().contains(std::string(kShutdownDetail));
     };
-    return end_cause(alloc) == END_INTERRUPTED &&
-           std::ranges::any_of(alloc.task_states(), [&](const auto& task) {
+    return std::ranges::any_of(alloc.task_states(), [&](const auto& task) {
                return std::ranges::any_of(task.second.events(), is_shutdown);
            });
 }
 
 bool counts_as_fault(const Allocation& alloc) {
-    return alloc.end_cause() != END_DISCONNECTED && !ended_by_shutdown(alloc);
+    return alloc.end_cause() != END_DISCONNECTED && !is_shut_down(alloc);
 }
 
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group) {

@@ -96,6 +96,13 @@ class GangShutdown : public ::testing::Test {
         add_report(latest(rank), model::kAllocClientFailed, task);
         send_reports();
     }
+    void begin_shutdown(int64_t rank) {
+        model::TaskState task;
+        task.set_state("running");
+        (*task.add_events()->mutable_details())[std::string(model::kShutdownDetail)] = "true";
+        add_report(latest(rank), model::kAllocClientRunning, task);
+        send_reports();
+    }
     void exclude(const model::Node& node) {
         NodeUpdateEligibilityRequest request;
         request.set_node_id(node.id());
@@ -148,6 +155,17 @@ TEST_F(GangShutdown, ARankThatMissesItsPeerUsesNoAttempt) {
     end(1, Ending::Shutdown);
     end(0, Ending::Crash);
     EXPECT_EQ(ranks(), "resumes, resumes");
+}
+
+TEST_F(GangShutdown, ARankMayFailBeforeThePeerThatIsShutDownHasExited) {
+    for (const int64_t rank : {0, 1}) {
+        begin_shutdown(rank);
+        end(1 - rank, Ending::Crash);
+        EXPECT_EQ(ranks(), rank == 0 ? "running, failed" : "failed, running");
+        end(rank, Ending::Shutdown);
+        EXPECT_EQ(ranks(), "resumes, resumes");
+        start_all();
+    }
 }
 
 TEST_F(GangShutdown, NoRankResumesIfOneHasToMove) {

@@ -86,6 +86,9 @@ class GangRecovery {
             finish(end);
         else if (leader_is_finishing())
             work_.notes.push_back(fmt::format("Gang {:?} waits for rank 0 to end.", policy_.name()));
+        else if (const auto* stopping = shutting_down())
+            work_.notes.push_back(fmt::format("Gang {:?} waits for the node of rank {} to shut down.",
+                                              policy_.name(), rank_of(*stopping)));
         else if (const auto* interrupted = not_requeued())
             fail(*interrupted, "was interrupted and has requeue = false");
         else if (const auto* culprit = out_of_attempts())
@@ -175,10 +178,21 @@ class GangRecovery {
                model::is_requeued_after_fault(*member.record->alloc, *member.group);
     }
 
+    bool resumes(const GangMember& member) const {
+        return member.record && awaits_resumption(work_.state, member.record);
+    }
     bool is_resuming() const {
-        return std::ranges::any_of(members_, [&](const GangMember& member) {
-            return member.record && awaits_resumption(work_.state, member.record);
+        return std::ranges::any_of(members_, [&](const GangMember& member) { return resumes(member); });
+    }
+
+    // Returns a member that a shutdown is still stopping, if any. Its peers may fail first, but can resume only
+    // together with it. Its end or the loss of its node causes the next evaluation.
+    const GangMember* shutting_down() const {
+        const auto found = std::ranges::find_if(members_, [&](const GangMember& member) {
+            return member.phase == GangMember::Running &&
+                   member.record->brief.client_status == model::kAllocClientRunning && resumes(member);
         });
+        return found == members_.end() ? nullptr : &*found;
     }
 
     // Members that failed along with one whose device failed use no attempt either. Nor do those that miss a
@@ -305,7 +319,7 @@ class GangRecovery {
             out.release_at = deadline;
             out.deadline = member.record->alloc->gang().deadline();
         }
-        out.restarts = leader_moves();
+        out.restarts = restarts_all();
         if (const int64_t at = replacement_time(); is_due(at))
             place();
         else
@@ -325,8 +339,14 @@ class GangRecovery {
     // Tasks read the address of rank 0 only when they start.
     bool leader_moves() const { return members_[0].phase != GangMember::Running || members_[0].wish; }
 
+    // A member keeps its files only if it is placed together with the one that was shut down.
+    bool restarts_all() const {
+        const auto is_bystander = [&](const GangMember& member) { return member.missing() && !resumes(member); };
+        return leader_moves() || (is_resuming() && std::ranges::any_of(members_, is_bystander));
+    }
+
     void place() {
-        const bool all = leader_moves(), resumes = is_resuming();
+        const bool all = restarts_all(), resuming = is_resuming();
         for (const auto& member : members_) {
             const bool unplaced = member.phase == GangMember::Unplaced;
             if (!all && !unplaced && !member.missing() && !member.wish) continue;
@@ -336,7 +356,7 @@ class GangRecovery {
                               member.record->brief.stop_reason == model::STOP_GANG_FAILED);
             PlaceWish wish{member.name, member.group, inherits ? member.record : nullptr, std::nullopt};
             wish.reschedule = member.phase == GangMember::Failed;
-            wish.resumes = resumes;
+            wish.resumes = resuming;
             if (holds(member))
                 wish.stop = stop_of(member.record, member.missing() ? model::STOP_RESCHEDULED
                                                    : member.wish    ? model::STOP_UPDATING

@@ -48,6 +48,11 @@ bool resumes_as_gang(const AllocRecord& record) {
     return group && model::resumes_as_gang(*record.job, *group);
 }
 
+bool has_gang_deadline(const AllocRecord& record) {
+    return !model::wire_text(record.alloc.bytes(), model::Allocation::kGangFieldNumber).empty() &&
+           record.alloc->gang().deadline() != 0;
+}
+
 bool may_take_disk(const AllocRecord& record) {
     return has_sticky_disk(record) || resumes_as_gang(record);
 }
@@ -159,6 +164,8 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
     model::Handover out;
     auto previous = record.brief.client_terminal ? nullptr : linked_alloc(state, record, kPreviousLink);
     if (!previous) add_offered_disks(state, record, nullptr, out);
+    if (record.brief.client_status == model::kAllocClientPending && has_gang_deadline(record))
+        out.set_age_ns(now - record.brief.create_time);
     out.set_resumes(previous && resumes_with_files(state, record));
     // A predecessor that still runs is listed at any distance, since it shares its quota with the
     // replacement.
@@ -190,8 +197,7 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
 
 bool awaits_resumption(const State& state, const AllocPtr& record) {
     const auto attempt = resumes_as_gang(*record) ? last_attempt(state, record) : nullptr;
-    return attempt && attempt->brief.client_status == model::kAllocClientFailed &&
-           model::ended_by_shutdown(attempt->alloc.without(kAllocMetrics | kAllocResources));
+    return attempt && model::is_shut_down(attempt->alloc.without(kAllocMetrics | kAllocResources));
 }
 
 void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan) {

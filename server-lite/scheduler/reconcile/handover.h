@@ -12,7 +12,7 @@ namespace drover::server {
 // send it only to the allocation's own client.
 model::Handover handover_of(const State& state, const AllocRecord& record, int64_t now);
 
-// Returns true if the gang member's last attempt ended in an orderly shutdown, and the gang is to resume with
+// Returns true if the gang member's last attempt ends in an orderly shutdown, and the gang is to resume with
 // its files. That attempt is `record`, or its newest predecessor that has started a task.
 bool awaits_resumption(const State& state, const AllocPtr& record);
 
