@@ -50,7 +50,7 @@ struct AllocSpec {
     int64_t max_run_duration_ns = 0;  // 0 means no limit
     // When a gang member was placed, by the servers' clock. Its time limit counts from then. 0 outside gangs.
     int64_t placed_at_ns = 0;
-    int64_t age_ns = 0;  // how long after that the servers sent the allocation, if they say so
+    int64_t age_ns = 0;      // how long after that the servers sent the allocation, if they say so
     bool timed_out = false;  // the servers have stopped the allocation at its gang's deadline
     bool preempted = false;
     int64_t stop_on_client_after_ns = 0;  // 0 means never

@@ -62,7 +62,7 @@ model::TaskEvent as_interruption(model::TaskEvent event);
 model::TaskEvent as_device_fault(model::TaskEvent event, bool batch);
 model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause);  // an interruption
 model::TaskEvent as_shutdown(model::TaskEvent event);  // marks a shutdown that ends the allocation
-model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns);    // 0 for a forced stop
+model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns);  // 0 for a forced stop
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message);
 
 // Appends to the state's list, dropping the oldest above the limit; does what an event implies (restart

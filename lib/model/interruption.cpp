@@ -30,8 +30,8 @@ bool is_shut_down(const Allocation& alloc) {
         return event.details().contains(std::string(kShutdownDetail));
     };
     return std::ranges::any_of(alloc.task_states(), [&](const auto& task) {
-               return std::ranges::any_of(task.second.events(), is_shutdown);
-           });
+        return std::ranges::any_of(task.second.events(), is_shutdown);
+    });
 }
 
 bool counts_as_fault(const Allocation& alloc) {

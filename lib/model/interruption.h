@@ -10,7 +10,8 @@ namespace drover::model {
 
 // The key in a task event's details that marks an interruption. Its value is "true".
 inline constexpr std::string_view kInterruptedDetail = "interrupted";
-// Likewise for an orderly shutdown of the node that ends the allocation. It is set before the task is signalled.
+// Likewise for an orderly shutdown of the node that ends the allocation. It is set before the task is
+// signalled.
 inline constexpr std::string_view kShutdownDetail = "node_shutdown";
 
 // Returns false if the group sets `requeue = false`.
@@ -19,7 +20,8 @@ bool allows_requeue(const TaskGroup& group);
 // Returns true if the allocation failed because a task was interrupted. It must have its task states.
 bool ended_by_interruption(const Allocation& alloc);
 
-// Returns true if an orderly shutdown is ending the allocation or has ended it, which leaves its files intact.
+// Returns true if an orderly shutdown is ending the allocation or has ended it, which leaves its files
+// intact.
 bool is_shut_down(const Allocation& alloc);
 
 // Returns false if the allocation was interrupted by something that its program cannot have caused.

@@ -83,7 +83,8 @@ class Keyring {
 
     const std::string dir_;
     std::shared_ptr<KeystoreCipher> cipher_;
-    // A key can be pushed and fetched at once. The later import would leave a second file, which no removal deletes.
+    // A key can be pushed and fetched at once. The later import would leave a second file, which no removal
+    // deletes.
     std::mutex import_mutex_;
     mutable std::mutex mutex_;
     std::map<std::string, Entry> keys_;

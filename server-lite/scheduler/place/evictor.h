@@ -2,8 +2,7 @@
 // Chooses the allocations that must leave so that another fits. A job has two grounds for that:
 //  - It preempts jobs of a lower priority, if the configuration allows it and no guarantee protects them.
 //  - It reclaims its quota's guarantee: a request within the guarantee evicts other quotas' borrowers,
-//  whatever
-//    their priority, and takes them before any other victim.
+//    whatever their priority, and takes them before any other victim.
 // may_evict() is that rule. A gang is evicted as a whole. Pure.
 #pragma once
 #include <map>

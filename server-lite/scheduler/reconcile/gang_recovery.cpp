@@ -185,8 +185,8 @@ class GangRecovery {
         return std::ranges::any_of(members_, [&](const GangMember& member) { return resumes(member); });
     }
 
-    // Returns a member that a shutdown is still stopping, if any. Its peers may fail first, but can resume only
-    // together with it. Its end or the loss of its node causes the next evaluation.
+    // Returns a member that a shutdown is still stopping, if any. Its peers may fail first, but can resume
+    // only together with it. Its end or the loss of its node causes the next evaluation.
     const GangMember* shutting_down() const {
         const auto found = std::ranges::find_if(members_, [&](const GangMember& member) {
             return member.phase == GangMember::Running &&
@@ -341,7 +341,9 @@ class GangRecovery {
 
     // A member keeps its files only if it is placed together with the one that was shut down.
     bool restarts_all() const {
-        const auto is_bystander = [&](const GangMember& member) { return member.missing() && !resumes(member); };
+        const auto is_bystander = [&](const GangMember& member) {
+            return member.missing() && !resumes(member);
+        };
         return leader_moves() || (is_resuming() && std::ranges::any_of(members_, is_bystander));
     }
 
