@@ -4,6 +4,7 @@
 
 # NAME=REGEX, matched against the start of the path; the first match wins. Add a row when a group passes about 40 files.
 set(DROVER_UNITY_GROUPS
+  "forecast=server-lite/scheduler/(drain_plan|forecast|node_outlook|oversize|placement_obstacles)"
   "hardware=server-lite/scheduler/hardware/"
   "place=server-lite/scheduler/place/"
   "quota=server-lite/scheduler/quota/"
