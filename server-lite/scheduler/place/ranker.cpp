@@ -31,7 +31,8 @@ void MisfitCounts::count(const model::Node& node, const Misfit& misfit, int by) 
     const bool filtered = misfit.is_filter();
     const auto add = [by](Counts& counts, const std::string& key) {
         const auto entry = counts.try_emplace(key).first;
-        if ((entry->second += by) == 0) counts.erase(entry);
+        entry->second += by;
+        if (entry->second == 0) counts.erase(entry);
     };
     (filtered ? filtered_ : exhausted_) += by;
     add(filtered ? filters_ : dimensions_, misfit.label);

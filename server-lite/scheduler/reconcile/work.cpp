@@ -105,8 +105,11 @@ void add_in_place(Work& work, const AllocRecord& record) {
 
 void add_failure(Work& work, const std::string& group, model::AllocationMetric metric) {
     ++work.queued[group];
-    auto [found, fresh] = work.failed.try_emplace(group, std::move(metric));
-    if (fresh) return;
+    const auto found = work.failed.find(group);
+    if (found == work.failed.end()) {
+        work.failed.emplace(group, std::move(metric));
+        return;
+    }
     found->second.set_coalesced_failures(found->second.coalesced_failures() + 1);
     add_shortages(found->second, metric);
 }
