@@ -30,6 +30,9 @@ class GangShutdown : public ::testing::Test {
         auto& group = *job.mutable_task_groups(0);
         group.set_gang("ring");
         group.set_requeue(true);
+        group.set_max_run_duration(kHour);
+        group.mutable_disconnect()->set_lost_after(kHour);
+        group.mutable_disconnect()->set_wait_until_lost(true);
         group.add_constraints()->set_operand("distinct_hosts");
         group.mutable_restart_policy()->set_attempts(0);
         group.mutable_reschedule_policy()->set_attempts(0);
@@ -138,6 +141,13 @@ TEST_F(GangShutdown, AWorkerWaitsForItsNodeAlthoughOthersAreFree) {
     EXPECT_TRUE(handover(first).keep_disk());
     start_all();
     EXPECT_FALSE(handover(first).keep_disk());
+}
+
+TEST_F(GangShutdown, ANodeThatReturnsLateLearnsWhenItsMemberWasPlaced) {
+    end(1, Ending::Shutdown);
+    advance(10 * kMinute);
+    ASSERT_EQ(latest(1).client_status(), model::kAllocClientUnknown);
+    EXPECT_EQ(handover(latest(1)).age_ns() / kMinute, 10);
 }
 
 TEST_F(GangShutdown, AllRanksResumeWithTheLeader) {

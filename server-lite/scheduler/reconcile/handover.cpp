@@ -164,7 +164,7 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
     model::Handover out;
     auto previous = record.brief.client_terminal ? nullptr : linked_alloc(state, record, kPreviousLink);
     if (!previous) add_offered_disks(state, record, nullptr, out);
-    if (record.brief.client_status == model::kAllocClientPending && has_gang_deadline(record))
+    if (!record.brief.terminal() && has_gang_deadline(record) && !has_started_task(record))
         out.set_age_ns(now - record.brief.create_time);
     out.set_resumes(previous && resumes_with_files(state, record));
     // A predecessor that still runs is listed at any distance, since it shares its quota with the
