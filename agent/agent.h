@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // ClientAgent: the client half of a drover agent: plugin host, alloc and task runners, local store, link to
-// the servers. Made by cli/agent/agent_main.cpp, once per process. It never talks HTTP and never reads
+// the servers. Made by daemon/agent_process.cpp, once per process. It never talks HTTP and never reads
 // configuration files.
 //
 // Threads: kIoThreads threads run one Asio io_context (every runner, the link and the store's queue are
