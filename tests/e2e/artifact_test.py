@@ -109,6 +109,9 @@ class Artifacts(unittest.TestCase):
         alloc = self.agent.allocs("large")[0]["ID"]
         program = os.path.join(self.agent.alloc_dir(alloc), "t", "local", "run")
         wait_for("the other one in place", lambda: os.path.exists(program))
+        # The version is stored after the first piece of the body, which on a busy machine can be the whole half.
+        wait_for("its version", lambda: all(os.path.exists(os.path.join(kept, name.partition(".")[0] + ".version"))
+                                            for name in os.listdir(kept)))
         self.agent.kill9()
         self.server.go_on.set()
         self.agent.start()
