@@ -13,7 +13,7 @@ class Message;
 namespace drover::model {
 
 inline constexpr uint32_t kBaseFeatureLevel = 1;  // assumed for drover 0.1.0, which announces no level
-inline constexpr uint32_t kFeatureLevel = 4;      // the highest level that this build supports
+inline constexpr uint32_t kFeatureLevel = 5;      // the highest level that this build supports
 
 struct RequiredLevel {
     uint32_t server = kBaseFeatureLevel;

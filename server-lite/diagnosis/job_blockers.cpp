@@ -143,6 +143,8 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
             return as("quota", forecast.description());
         case model::Forecast::SERVICES:
             return as("services", "service or system jobs hold the capacity that it needs");
+        case model::Forecast::NODES:
+            return as("nodes", forecast.description());
         case model::Forecast::LAPSED:
             return as("capacity",
                       "its reservation has lapsed, because work within a quota's guarantee keeps "

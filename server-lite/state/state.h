@@ -177,6 +177,8 @@ struct State {
     Table<std::shared_ptr<const QuotaUse>>
         stopping_use;  // by pair_key(namespace, node ID); see is_stopping()
 
+    Table<int64_t> held_milligpus;  // by pair_key(namespace, submitter); see accounting.h
+
     Table<std::monostate> at_risk_replicas;  // see service_replicas.h
 
     Table<int64_t> stored_bytes;  // by namespace; see count_stored_bytes()

@@ -218,7 +218,8 @@ Status Client::get_message(std::string_view path, google::protobuf::Message& out
 
 // Older agents do not tell their level to every caller, but OPTIONS reveals whether they have a route.
 Status Client::check_agent_knows(const google::protobuf::Message& request) {
-    constexpr std::array kRouteSinceLevel = {"/v1/jobs", "/v1/usage", "/v1/runs", "/v1/node/-/drain-plan"};
+    constexpr std::array kRouteSinceLevel = {"/v1/jobs", "/v1/usage", "/v1/runs", "/v1/node/-/drain-plan",
+                                             "/v1/status/servers"};
     static_assert(kRouteSinceLevel.size() == model::kFeatureLevel);
     const auto required = model::required_level(request);
     if (required.server == model::kBaseFeatureLevel) return {};
