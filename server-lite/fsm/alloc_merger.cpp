@@ -6,7 +6,6 @@
 #include "model/endings.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/apply_parts.h"
-#include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 #include "server-lite/state/pending_eval.h"
 #include "server-lite/state/restore.h"
@@ -35,7 +34,7 @@ bool rolls_back_in_steps(const State& state, const model::Job& job, const model:
                          const model::Allocation& seen) {
     const auto* group = model::find_group(job, seen.task_group());
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
-    return has(state, Feature::RestoreInFlight) && !model::runs_to_completion(job.type()) &&
+    return !model::runs_to_completion(job.type()) &&
            !model::terminal(seen) && runs.create_index() == job.create_index() &&
            runs.job_modify_index() > job.job_modify_index() && group && group->update().max_parallel() > 0 &&
            group->gang().empty() &&
@@ -52,9 +51,8 @@ bool may_be_stopping(const model::Job& runs, const model::Allocation& seen) {
 }
 
 // Returns true if the allocation is stopping. Its replacement must wait for it, and it may yet succeed.
-bool is_handing_over(const State& state, const model::Job& job, const model::Job& runs,
-                     const model::Allocation& seen) {
-    return has(state, Feature::RestoreInFlight) && may_be_stopping(runs, seen) &&
+bool is_handing_over(const model::Job& job, const model::Job& runs, const model::Allocation& seen) {
+    return may_be_stopping(runs, seen) &&
            model::is_interruption(seen.stop_reason()) && runs.job_modify_index() == job.job_modify_index();
 }
 
@@ -67,7 +65,6 @@ bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen)
 }  // namespace
 
 void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, const JobPtr& runs) {
-    if (!has(w_.state(), Feature::EndReasons)) held.mutable_alloc()->clear_end_cause();
     const auto& seen = held.alloc();
     if (seen.node_id() != node.id() || seen.create_index() == 0) return;
     if (const auto record = w_.state().alloc(seen.id())) {
@@ -81,15 +78,12 @@ void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, con
         return;
     const auto job = w_.state().job(seen.namespace_(), seen.job_id());
     if (!job) return note_periodic_run(node, seen);
-    // Its volumes have the latest data, even if the allocation itself is not adopted.
-    if (has(w_.state(), Feature::UniqueVolumeClaims) && in_pool(*job, node) &&
-        seen.create_index() < w_.state().restored)
-        claim_volumes(w_, seen);
+    if (in_pool(*job, node) && keeps_claims(seen)) claim_volumes(w_, seen);
     if (job->stop() || !in_pool(*job, node) || seen.deployment_status().canary()) return;
     if (const auto version = adoptable_version(held))
         adopt(node, seen, version);
     else if (runs && (rolls_back_in_steps(w_.state(), *job, *runs, seen) ||
-                      is_handing_over(w_.state(), *job, *runs, seen)))
+                      is_handing_over(*job, *runs, seen)))
         adopt(node, seen, runs);
     else
         end_predecessors(*job, seen);
@@ -111,26 +105,31 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
     if (source_ == Source::Servers || model::client_terminal(seen) ||
         model::awaits_missing_node(*record->alloc))
         change_alloc(w_, record, [&](model::Allocation& alloc) {
-            // As when a node reconnects, the evaluation for `lost_after` no longer applies.
-            if (has(w_.state(), Feature::RestoreInFlight) &&
-                alloc.client_status() == model::kAllocClientUnknown &&
-                seen.client_status() != model::kAllocClientUnknown)
-                alloc.clear_followup_eval_id();
+            keep_changes_in_flight(alloc, seen);
             alloc.set_client_status(seen.client_status());
             alloc.set_client_description(seen.client_description());
             alloc.set_end_cause(seen.end_cause());
             *alloc.mutable_task_states() = seen.task_states();
             if (source_ == Source::Servers) *alloc.mutable_alloc_states() = seen.alloc_states();
-            if (source_ == Source::Servers && has(w_.state(), Feature::RestoreInFlight) &&
-                seen.desired_transition().has_template_restart_time())
-                alloc.mutable_desired_transition()->set_template_restart_time(
-                    seen.desired_transition().template_restart_time());
             if (seen.deployment_id() != alloc.deployment_id() || !seen.deployment_status().has_healthy())
                 return;
             alloc.mutable_deployment_status()->set_healthy(seen.deployment_status().healthy());
             alloc.mutable_deployment_status()->set_timestamp(seen.deployment_status().timestamp());
         });
     if (!counts_for_job(*record->job, seen)) stop(w_.state().alloc(seen.id()), reason_after_restore(seen));
+}
+
+bool AllocMerger::keeps_claims(const model::Allocation& seen) const {
+    return seen.create_index() < w_.state().restored;
+}
+
+void AllocMerger::keep_changes_in_flight(model::Allocation& alloc, const model::Allocation& seen) const {
+    // As when a node reconnects, the evaluation for `lost_after` no longer applies.
+    if (alloc.client_status() == model::kAllocClientUnknown && seen.client_status() != model::kAllocClientUnknown)
+        alloc.clear_followup_eval_id();
+    if (source_ == Source::Servers && seen.desired_transition().has_template_restart_time())
+        alloc.mutable_desired_transition()->set_template_restart_time(
+            seen.desired_transition().template_restart_time());
 }
 
 void AllocMerger::mark_collected(const AllocPtr& record) {
@@ -155,8 +154,7 @@ JobPtr AllocMerger::adoptable_version(const model::HeldAllocation& held) const {
 void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, const JobPtr& version) {
     const auto& state = w_.state();
     const uint64_t created = std::min(seen.create_index(), state.restored - 1);
-    const bool stopping =
-        may_be_stopping(*version, seen) && source_ == Source::Servers && has(state, Feature::RestoreInFlight);
+    const bool stopping = may_be_stopping(*version, seen) && source_ == Source::Servers;
     std::vector<std::string> no_slot;  // its replacement takes the place
     auto& slot = stopping && !seen.next_allocation().empty() ? no_slot : slot_of(*version, seen);
     for (const auto& id : slot) {
@@ -212,7 +210,7 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
 // The node stops `seen`. Its predecessors must be replaced now, even if their own nodes never report.
 void AllocMerger::end_predecessors(const model::Job& job, const model::Allocation& seen) {
     const bool has_claim =
-        has(w_.state(), Feature::UniqueVolumeClaims) && seen.create_index() < w_.state().restored &&
+        keeps_claims(seen) &&
         std::ranges::any_of(seen.volumes(), [](const auto& volume) { return volume.second.sticky(); });
     const bool may_have_finished = model::runs_to_completion(job.type());
     if (may_have_finished && !has_claim) return;
@@ -251,12 +249,12 @@ void AllocMerger::stop(const AllocPtr& record, model::StopReason reason, std::st
             for (auto& [name, task] : *alloc.mutable_task_states())
                 task.set_state(std::string(model::kTaskStateDead));
         }
-        if (model::server_terminal(alloc)) return;
-        mark_stopped(w_, alloc, reason);
-        // Of the ended allocations of a sysbatch job, older schedulers replace only evicted ones.
-        if (record->job->type() == model::kJobTypeSysBatch && !has(w_.state(), Feature::RunResults))
-            alloc.set_desired_status(std::string(model::kAllocDesiredEvict));
+        if (!model::server_terminal(alloc)) request_stop(alloc, *record->job, reason);
     });
+}
+
+void AllocMerger::request_stop(model::Allocation& alloc, const model::Job& /*job*/, model::StopReason reason) {
+    mark_stopped(w_, alloc, reason);
 }
 
 std::vector<std::string>& AllocMerger::slot_of(const model::Job& job, const model::Allocation& alloc) {

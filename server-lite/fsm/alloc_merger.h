@@ -12,11 +12,12 @@ class AllocMerger {
  public:
     enum class Source { Servers, Node };
     AllocMerger(StateWriter& writer, Source source) : w_(writer), source_(source) {}
+    virtual ~AllocMerger() = default;
 
     // Updates an allocation that the snapshot has. Adopts one that it lacks, if that runs or has finished a
     // version of its job that the snapshot has.
-    // `runs` is its job version, which only the servers' previous state can supply.
-    void merge(const model::Node& node, model::HeldAllocation held, const JobPtr& runs = nullptr);
+    // `runs` is its job version, which only the servers' previous state can supply, and otherwise null.
+    virtual void merge(const model::Node& node, model::HeldAllocation held, const JobPtr& runs);
     // Ends an allocation of the snapshot that has been garbage-collected since.
     void mark_collected(const AllocPtr& record);
 
@@ -25,6 +26,13 @@ class AllocMerger {
     // The same, but skips jobs that have no allocations of their own, and those that ended before the
     // snapshot.
     void evaluate_if_active(const model::Job& job);
+
+ protected:
+    // Returns true if the allocation's sticky volumes have the latest data, even if it is not adopted.
+    virtual bool keeps_claims(const model::Allocation& seen) const;
+    // Keeps a reconnect or a template restart that has begun since the snapshot.
+    virtual void keep_changes_in_flight(model::Allocation& alloc, const model::Allocation& seen) const;
+    virtual void request_stop(model::Allocation& alloc, const model::Job& job, model::StopReason reason);
 
  private:
     void update(const AllocPtr& record, const model::Allocation& seen);

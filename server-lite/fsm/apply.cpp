@@ -10,7 +10,6 @@
 #include "server-lite/fsm/apply_restore.h"
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/fsm/ledger.h"
-#include "server-lite/fsm/legacy/run_commands.h"
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
@@ -69,7 +68,7 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry) {
         if (command.is_launched()) keep_schedule(w, existing.get(), job);
         w.put_job(std::move(job), command.versions_kept());
         w.put_dependencies({ns, id}, dependencies);
-        if (existing && !retry) continue_run(w, *existing);
+        if (existing && !retry) w.rules().continue_run(w, *existing);
     }
     if (command.hold()) {
         auto controls = w.summary({ns, id})->controls();
@@ -412,8 +411,8 @@ void transition(StateWriter& w, const std::string& id, const model::DesiredTrans
             (wanted.urgent_stop() && !known.urgent_stop()) || (wanted.force_stop() && !known.force_stop()))
             alloc.set_alloc_modify_index(w.index());
         alloc.mutable_desired_transition()->MergeFrom(wanted);
-        if (wanted.force_stop() && has(w.state(), Feature::ForcedStop) && found->brief.server_terminal &&
-            !found->brief.client_terminal && is_cut_off(w.state().node(alloc.node_id()).get()))
+        if (wanted.force_stop() && found->brief.server_terminal && !found->brief.client_terminal &&
+            w.rules().is_given_up(w.state(), alloc))
             change_client_status(w, alloc, model::kAllocClientLost);
     });
 }

@@ -5,7 +5,6 @@
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
-#include "server-lite/fsm/legacy/run_commands.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/run_results.h"
 #include "server-lite/serving/stop_budget.h"
@@ -16,9 +15,7 @@ namespace {
 
 void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     const auto found = w.state().alloc(stop.alloc_id());
-    if (!found || legacy::finished_before_moving(w.state(), *found)) return;
-    if (found->brief.end_cause == model::END_SUCCEEDED && found->alloc->desired_transition().migrate())
-        return;  // nothing is left to migrate
+    if (!found || w.rules().finished_before_moving(*found)) return;
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
     if (evicts && is_stopping(*found) && has(w.state(), Feature::UrgentStop)) {
         model::DesiredTransition urgent;
@@ -31,10 +28,7 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
         alloc.set_desired_description(stop.description());
         if (has(w.state(), Feature::EndReasons)) alloc.set_stop_reason(stop.reason());
         if (!model::client_terminal(alloc)) {
-            const bool forced =
-                alloc.desired_transition().force_stop() && has(w.state(), Feature::ForcedStop);
-            if (forced ? is_cut_off(w.state().node(alloc.node_id()).get())
-                       : is_gone(w.state(), alloc.node_id()))
+            if (is_gone(w.state(), alloc.node_id()) || w.rules().is_given_up(w.state(), alloc))
                 change_client_status(w, alloc, model::kAllocClientLost);
             else if (!stop.client_status().empty())
                 change_client_status(w, alloc, stop.client_status());
@@ -46,18 +40,12 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
 }
 
 // Returns true if the placement's index has been completed since the plan was made.
-bool repeats_work(const State& state, const RunResults& results, const model::Allocation& alloc,
+bool repeats_work(StateWriter& w, const RunResults& results, const model::Allocation& alloc,
                   const model::Job& job) {
     // A gang that restarts needs all its members, including those that have finished.
     if (!model::runs_to_completion(job.type()) || model::recovers_together(job, alloc.task_group()))
         return false;
-    if (const auto previous = state.alloc(alloc.previous_allocation());
-        previous && legacy::finished_before_moving(state, *previous))
-        return true;
-    const int64_t index = model::runs_on_every_node(job.type())
-                              ? results.index_of_node(alloc.task_group(), alloc.node_id())
-                              : model::alloc_index(alloc.name());
-    return is_complete(results.at(alloc.task_group(), index).outcome());
+    return w.rules().is_work_done(w.state(), results, alloc, job);
 }
 
 void place_alloc(StateWriter& w, model::Allocation& alloc, const JobPtr& job) {
@@ -81,10 +69,8 @@ void place_alloc(StateWriter& w, model::Allocation& alloc, const JobPtr& job) {
 // Applies an in-place update. Keeps the fields that the client or later plans have set.
 void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr& job) {
     const auto found = w.state().alloc(update.id());
-    if (!found) return;
+    if (!found || !w.rules().accepts_update(*found)) return;
     const auto old = found->alloc.without(kAllocMetrics | kAllocResources);
-    if (old.desired_status() == model::kAllocDesiredEvict) return;  // preempted since the plan was made
-    if (found->brief.server_terminal && has(w.state(), Feature::Handover)) return;
     model::Allocation alloc = update;
     alloc.set_end_cause(old.end_cause());
     *alloc.mutable_task_states() = old.task_states();
@@ -113,10 +99,7 @@ void follow_up(StateWriter& w, const cmd::AllocFollowup& followup) {
 // Marks the allocation unknown, unless its node has reconnected since the plan was made.
 void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
     const auto node = found ? w.state().node(found->alloc->node_id()) : nullptr;
-    if (!node) return;
-    const bool may_have_started = has(w.state(), Feature::Handover) && !found->brief.terminal() &&
-                                  found->brief.client_status == model::kAllocClientPending;
-    if (found->brief.client_status != model::kAllocClientRunning && !may_have_started) return;
+    if (!node || !w.rules().may_have_started(*found)) return;
     if (node->status() != model::kNodeStatusDisconnected && node->status() != model::kNodeStatusDown) return;
     change_alloc(w, found, [&](model::Allocation& alloc) {
         change_client_status(w, alloc, model::kAllocClientUnknown);
@@ -157,7 +140,7 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
         status.set_modify_index(found.brief.healthy == status.healthy() ? old.modify_index() : w.index());
     }
     const bool ends = model::client_terminal(update);
-    w.put_alloc(patch, ends ? legacy::version_to_finish_in(w.state(), found) : found.job, found.handed_over,
+    w.put_alloc(patch, ends ? w.rules().version_to_finish_in(w.state(), found) : found.job, found.handed_over,
                 found.alloc.bytes_without(replaced));
     if (ends) release_volumes(w, found);
 }
@@ -174,6 +157,35 @@ std::map<uint64_t, JobPtr> placeable_versions(const State& state, const cmd::Pla
 }
 
 }  // namespace
+
+bool CommandRules::finished_before_moving(const AllocRecord& record) const {
+    return record.brief.end_cause == model::END_SUCCEEDED && record.alloc->desired_transition().migrate();
+}
+
+bool CommandRules::is_given_up(const State& state, const model::Allocation& alloc) const {
+    return alloc.desired_transition().force_stop() && is_cut_off(state.node(alloc.node_id()).get());
+}
+
+bool CommandRules::is_work_done(const State& /*state*/, const RunResults& results,
+                                const model::Allocation& placed, const model::Job& job) const {
+    const int64_t index = model::runs_on_every_node(job.type())
+                              ? results.index_of_node(placed.task_group(), placed.node_id())
+                              : model::alloc_index(placed.name());
+    return is_complete(results.at(placed.task_group(), index).outcome());
+}
+
+bool CommandRules::accepts_update(const AllocRecord& record) const {
+    return !record.brief.server_terminal;
+}
+
+bool CommandRules::may_have_started(const AllocRecord& record) const {
+    return record.brief.client_status == model::kAllocClientRunning ||
+           (record.brief.client_status == model::kAllocClientPending && !record.brief.server_terminal);
+}
+
+JobPtr CommandRules::version_to_finish_in(const State& /*state*/, const AllocRecord& record) const {
+    return record.job;
+}
 
 void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_view status) {
     constexpr int kStatesKept = 10;
@@ -228,7 +240,7 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
                                                                    : model::RunProgress());
     if (job && current && !current->stop())
         w.state().allocs.each_near(*plan.mutable_placements(), &model::Allocation::id, [&](auto& placed) {
-            if (repeats_work(w.state(), results, placed, *job)) return;
+            if (repeats_work(w, results, placed, *job)) return;
             const auto previous =
                 as_before.contains(placed.id()) ? w.state().alloc(placed.previous_allocation()) : nullptr;
             const auto earlier = plan.earlier_versions().find(placed.id());

@@ -19,21 +19,6 @@ void put_launch(StateWriter& w, const model::Job& job, int64_t at, const std::st
     w.put<PeriodicLaunches>(std::move(launch));
 }
 
-JobPtr unfinished_child(const State& state, const model::Job& parent) {
-    const auto children = state.unfinished_children(parent.namespace_(), parent.id());
-    if (!children.empty() || !has(state, Feature::Handover))
-        return children.empty() ? nullptr : children.front();
-    JobPtr stopping;  // the latest child is dead as soon as its tasks are told to stop
-    state.jobs.scan_back(job_key(parent.namespace_(), parent.id() + "/periodic-~"),
-                         [&](std::string_view, const JobPtr& job) {
-                             if (job->namespace_() == parent.namespace_() &&
-                                 job->parent_id() == parent.id() && !has_ended(state, *job))
-                                 stopping = job;
-                             return false;
-                         });
-    return stopping;
-}
-
 void skip_launch(StateWriter& w, const cmd::PeriodicLaunch& last, int64_t at, const model::Job& unfinished) {
     auto launch = std::make_shared<cmd::PeriodicLaunch>(last);
     launch->set_at(at);
@@ -55,6 +40,20 @@ std::string periodic_id(const State& state, const model::Job& parent, int64_t at
 }
 
 }  // namespace
+
+JobPtr CommandRules::unfinished_child(const State& state, const model::Job& parent) const {
+    const auto children = state.unfinished_children(parent.namespace_(), parent.id());
+    if (!children.empty()) return children.front();
+    JobPtr stopping;  // the latest child is dead as soon as its tasks are told to stop
+    state.jobs.scan_back(job_key(parent.namespace_(), parent.id() + "/periodic-~"),
+                         [&](std::string_view, const JobPtr& job) {
+                             if (job->namespace_() == parent.namespace_() &&
+                                 job->parent_id() == parent.id() && !has_ended(state, *job))
+                                 stopping = job;
+                             return false;
+                         });
+    return stopping;
+}
 
 void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job& job) {
     if (!model::is_periodic_active(job)) return;
@@ -83,7 +82,7 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
             return {};
         }
         if (const auto run =
-                parent->periodic().prohibit_overlap() ? unfinished_child(state, *parent) : nullptr) {
+                parent->periodic().prohibit_overlap() ? w.rules().unfinished_child(state, *parent) : nullptr) {
             skip_launch(w, *last, launch.child_at(), *run);
             return {};
         }

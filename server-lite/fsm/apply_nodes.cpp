@@ -4,7 +4,6 @@
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/apply_restore.h"
 #include "server-lite/runs/attempts.h"
-#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -18,20 +17,17 @@ void add_event(model::Node& node, const model::NodeEvent& event, uint64_t index)
     while (node.events_size() > kNodeEventsMax) node.mutable_events()->erase(node.events().begin());
 }
 
-// Marks a dead node's stopping allocations as lost, since it will never confirm that they stopped.
 void lose_stopped(StateWriter& w, const std::string& node_id) {
-    for (const auto& found : w.state().node_allocs(node_id)) {
-        if (!model::server_terminal(*found->alloc) || model::client_terminal(*found->alloc)) continue;
-        if (!has(w.state(), Feature::Handover))
-            change_alloc(w, found,
-                         [](auto& alloc) { alloc.set_client_status(std::string(model::kAllocClientLost)); });
-        else if (!w.state().node(node_id) || !must_confirm_stop(*found))
-            change_alloc(w, found,
-                         [&](auto& alloc) { change_client_status(w, alloc, model::kAllocClientLost); });
-    }
+    for (const auto& found : w.state().node_allocs(node_id))
+        if (found->brief.server_terminal && !found->brief.client_terminal) w.rules().lose_stopping(w, found);
 }
 
 }  // namespace
+
+void CommandRules::lose_stopping(StateWriter& w, const AllocPtr& record) const {
+    if (w.state().node(record->brief.node_id) && must_confirm_stop(*record)) return;
+    change_alloc(w, record, [&](auto& alloc) { change_client_status(w, alloc, model::kAllocClientLost); });
+}
 
 Status node_upsert(StateWriter& w, const cmd::NodeUpsert& command) {
     model::Node node = command.node();

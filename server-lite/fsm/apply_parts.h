@@ -4,6 +4,7 @@
 #pragma once
 #include "base/result.h"
 #include "proto/raft/command.pb.h"
+#include "server-lite/fsm/command_rules.h"
 #include "server-lite/fsm/state_writer.h"
 
 namespace drover::server {
@@ -25,6 +26,8 @@ Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 Status volume_change(StateWriter& w, const cmd::VolumeChange& change);
 // claims a new allocation's sticky volumes
 void claim_volumes(StateWriter& w, const model::Allocation& alloc);
+// Adds or renews the claim of the allocation's replica. `used_at` is a log index.
+void put_claim(StateWriter& w, model::HostVolume volume, const model::Allocation& alloc, uint64_t used_at);
 // Gives restored jobs the volumes that they used last, even if those allocations have been collected.
 void carry_over_claims(StateWriter& w, const State& previous);
 // Notifies the node of the deleted volumes that a finished allocation was still using.
@@ -64,8 +67,6 @@ Status prefetch_update(StateWriter& w, const cmd::PrefetchUpdate& update);
 void carry_over_runs(StateWriter& w, const State& previous);
 
 // apply_runs.cpp
-// Decides which results and controls the job's new version keeps.
-void continue_run(StateWriter& w, const model::Job& before);
 // Records the run of a job that is about to be purged, unless it has ended.
 void record_purged_run(StateWriter& w, const model::Job& job);
 Status run_control(StateWriter& w, const cmd::RunControl& command);

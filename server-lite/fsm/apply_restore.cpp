@@ -83,7 +83,7 @@ void carry_over_nodes(StateWriter& w, AllocMerger& merger, const State& previous
             model::Node gone;
             gone.set_id(std::string(id));
             gone.set_node_pool(record->job->node_pool());
-            merger.merge(gone, as_held(*record));
+            merger.merge(gone, as_held(*record), nullptr);
         }
     });
     previous.nodes.each([&](std::string_view id, const NodePtr& found) {
@@ -201,20 +201,20 @@ void note_abandoned_volumes(StateWriter& w, const model::NodeInventory& inventor
 
 void merge_inventory(StateWriter& w, const model::Node& node, const model::NodeInventory& inventory) {
     const auto& state = w.state();
-    AllocMerger merger(w, AllocMerger::Source::Node);
+    const auto merger = w.rules().alloc_merger(w, AllocMerger::Source::Node);
     if (state.last_restore->lost_before() != 0) merge_volumes(w, inventory, state.last_restore->lost_after());
     std::set<std::string_view> held_ids;
     std::set<JobId> jobs;
     for (const auto& held : inventory.allocs()) {
         held_ids.insert(held.alloc().id());
         jobs.emplace(held.alloc().namespace_(), held.alloc().job_id());
-        merger.merge(node, held);
+        merger->merge(node, held, nullptr);
     }
     for (const auto& record : state.node_allocs(node.id())) {
         jobs.emplace(record->brief.ns, record->brief.job_id);
         if (node.restore().awaited() && !record->brief.client_terminal &&
             !held_ids.contains(record->brief.id))
-            merger.mark_collected(record);
+            merger->mark_collected(record);
     }
     note_abandoned_volumes(w, inventory);
     if (node.restore().awaited()) release_ended_csi_claims(w, node.id());
@@ -222,16 +222,20 @@ void merge_inventory(StateWriter& w, const model::Node& node, const model::NodeI
         const bool wants_node = node.status() != model::kNodeStatusReady &&
                                 model::runs_on_every_node(job->type()) &&
                                 (job->type() == model::kJobTypeSystem || node.restore().awaited());
-        if (wants_node || jobs.contains({job->namespace_(), job->id()})) merger.evaluate_if_active(*job);
+        if (wants_node || jobs.contains({job->namespace_(), job->id()})) merger->evaluate_if_active(*job);
     });
 }
 
 void evaluate_all_jobs(StateWriter& w) {
-    AllocMerger merger(w, AllocMerger::Source::Servers);
-    w.state().jobs.each([&](std::string_view, const JobPtr& job) { merger.evaluate_if_active(*job); });
+    const auto merger = w.rules().alloc_merger(w, AllocMerger::Source::Servers);
+    w.state().jobs.each([&](std::string_view, const JobPtr& job) { merger->evaluate_if_active(*job); });
 }
 
 }  // namespace
+
+std::unique_ptr<AllocMerger> CommandRules::alloc_merger(StateWriter& w, AllocMerger::Source source) const {
+    return std::make_unique<AllocMerger>(w, source);
+}
 
 bool continues_snapshot(const State& previous, const State& restored, uint64_t snapshot_index) {
     if (previous.cluster_id != restored.cluster_id || previous.index < snapshot_index) return false;
@@ -254,11 +258,11 @@ void reconcile_restored(State& restored, const State& previous, uint64_t snapsho
 
     Changes unused;  // every reader starts afresh after a restore
     StateWriter w(restored, restored.index, time, unused);
-    AllocMerger merger(w, AllocMerger::Source::Servers);
+    const auto merger = w.rules().alloc_merger(w, AllocMerger::Source::Servers);
     carry_over_machines(w, previous, complete);
-    if (previous.cluster_id == restored.cluster_id) carry_over_nodes(w, merger, previous);
+    if (previous.cluster_id == restored.cluster_id) carry_over_nodes(w, *merger, previous);
     if (complete)
-        drop_what_is_gone(w, merger, previous);
+        drop_what_is_gone(w, *merger, previous);
     else
         Rows<Nodes>(restored.nodes).each([&](std::string_view, const NodePtr& node) {
             await_node(w, *node);

@@ -7,7 +7,6 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
-#include "server-lite/fsm/legacy/run_commands.h"
 #include "server-lite/fsm/run_changes.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
@@ -57,9 +56,9 @@ Status requeue_allocs(StateWriter& w, const cmd::RunControl& command) {
     return {};
 }
 
-// Starts a new version of the job, and reopens the indexes that run again.
-Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& command) {
-    if (!has(w.state(), Feature::RunResults)) return legacy::retry_run(w, before, command);
+}  // namespace
+
+Status CommandRules::retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& command) const {
     const JobId id = {before->namespace_(), before->id()};
     RunRetry retry(w, before, command);
     // The other indexes of a run that was stopped or skipped must not start either.
@@ -83,7 +82,10 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
     return {};
 }
 
-}  // namespace
+void CommandRules::end_run(model::JobSummary& summary, const std::string& outcome) const {
+    summary.set_outcome(outcome);
+    for (auto& [name, group] : *summary.mutable_summary()) group.clear_queued();
+}
 
 void StateWriter::put_run_controls(const JobId& id, model::RunControls controls) {
     auto& groups = *controls.mutable_groups();
@@ -155,8 +157,7 @@ void StateWriter::refresh_outcome(const JobId& id) {
     put_run_record(std::move(run));
 }
 
-void continue_run(StateWriter& w, const model::Job& before) {
-    if (!has(w.state(), Feature::RunResults)) return legacy::continue_run(w, before);
+void CommandRules::continue_run(StateWriter& w, const model::Job& before) const {
     const JobId id = {before.namespace_(), before.id()};
     const auto job = w.state().job(id.first, id.second);
     const bool only_limit_changed = only_concurrency_differs(before, *job);
@@ -190,7 +191,7 @@ Status run_control(StateWriter& w, const cmd::RunControl& command) {
     const auto job = w.state().job(id.first, id.second);
     if (!job || !w.summary(id) || job->job_modify_index() != command.job_modify_index())
         return make_error(Code::Aborted, "job {:?} has just been changed or removed: try again", id.second);
-    if (command.action() == cmd::RunControl::RETRY) return retry_run(w, job, command);
+    if (command.action() == cmd::RunControl::RETRY) return w.rules().retry_run(w, job, command);
     if (command.action() == cmd::RunControl::REQUEUE) return requeue_allocs(w, command);
     if (command.action() == cmd::RunControl::CANCEL) w.put_stopped_by(id, command.stopped_by());
     auto controls = w.summary(id)->controls();

@@ -134,42 +134,43 @@ Status volume_change(StateWriter& w, const cmd::VolumeChange& change) {
 }
 
 void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
-    for (const auto& [block, given] : in_key_order(alloc.volumes())) {
-        const auto found = given.sticky() ? w.state().volumes.get(given.id()) : nullptr;
-        if (!found) continue;
-        const bool unique = has(w.state(), Feature::UniqueVolumeClaims);
-        const uint64_t used_at = unique ? alloc.create_index() : w.index();
-        if (unique && (found->node_id() != alloc.node_id() || found->namespace_() != alloc.namespace_() ||
-                       !supersede_claims(w, *found, alloc.job_id(), alloc.name(), used_at)))
-            continue;
-        auto volume = *found;
-        auto& claims = *volume.mutable_claims();
-        const auto held = std::find_if(claims.begin(), claims.end(), [&](const auto& one) {
-            return one.job_id() == alloc.job_id() && one.alloc_name() == alloc.name();
-        });
-        if (held != claims.end()) {
-            if (!has(w.state(), Feature::VolumeLifecycle)) continue;
-            held->set_alloc_id(alloc.id());
-            held->set_modify_index(used_at);
-            put_volume(w, std::move(volume));
-            continue;
-        }
-        auto& claim = *volume.add_claims();
-        // Every server must derive the same claim ID, so it is built from half of the allocation ID and half
-        // of the volume ID.
-        constexpr size_t kHalf = 18;
-        claim.set_id(alloc.id().substr(0, kHalf) + volume.id().substr(std::min(kHalf, volume.id().size())));
-        claim.set_namespace_(alloc.namespace_());
-        claim.set_job_id(alloc.job_id());
-        claim.set_task_group_name(alloc.task_group());
-        claim.set_alloc_id(alloc.id());
-        claim.set_alloc_name(alloc.name());
-        claim.set_volume_id(volume.id());
-        claim.set_volume_name(volume.name());
-        claim.set_create_index(used_at);
-        claim.set_modify_index(used_at);
-        put_volume(w, std::move(volume));
+    for (const auto& [block, given] : in_key_order(alloc.volumes()))
+        if (const auto found = given.sticky() ? w.state().volumes.get(given.id()) : nullptr)
+            w.rules().claim_volume(w, *found, alloc);
+}
+
+void CommandRules::claim_volume(StateWriter& w, const model::HostVolume& volume,
+                                const model::Allocation& alloc) const {
+    if (volume.node_id() != alloc.node_id() || volume.namespace_() != alloc.namespace_()) return;
+    if (supersede_claims(w, volume, alloc.job_id(), alloc.name(), alloc.create_index()))
+        put_claim(w, volume, alloc, alloc.create_index());
+}
+
+void put_claim(StateWriter& w, model::HostVolume volume, const model::Allocation& alloc, uint64_t used_at) {
+    auto& claims = *volume.mutable_claims();
+    const auto held = std::find_if(claims.begin(), claims.end(), [&](const auto& one) {
+        return one.job_id() == alloc.job_id() && one.alloc_name() == alloc.name();
+    });
+    if (held != claims.end()) {
+        held->set_alloc_id(alloc.id());
+        held->set_modify_index(used_at);
+        return put_volume(w, std::move(volume));
     }
+    auto& claim = *volume.add_claims();
+    // Every server must derive the same claim ID, so it is built from half of the allocation ID and half of
+    // the volume ID.
+    constexpr size_t kHalf = 18;
+    claim.set_id(alloc.id().substr(0, kHalf) + volume.id().substr(std::min(kHalf, volume.id().size())));
+    claim.set_namespace_(alloc.namespace_());
+    claim.set_job_id(alloc.job_id());
+    claim.set_task_group_name(alloc.task_group());
+    claim.set_alloc_id(alloc.id());
+    claim.set_alloc_name(alloc.name());
+    claim.set_volume_id(volume.id());
+    claim.set_volume_name(volume.name());
+    claim.set_create_index(used_at);
+    claim.set_modify_index(used_at);
+    put_volume(w, std::move(volume));
 }
 
 void release_volumes(StateWriter& w, const AllocRecord& finished) {

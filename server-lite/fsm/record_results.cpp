@@ -14,10 +14,7 @@ void StateWriter::put_results(const JobId& id, const RunResults& results) {
 }
 
 void StateWriter::put_outcome(const JobId& id, const std::string& outcome) {
-    auto& edited = edit_summary(id);
-    edited.set_outcome(outcome);
-    if (!has(s_, Feature::RunResults)) return;
-    for (auto& [name, group] : *edited.mutable_summary()) group.clear_queued();
+    rules_->end_run(edit_summary(id), outcome);
 }
 
 void StateWriter::record_results() {

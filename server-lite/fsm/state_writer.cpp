@@ -3,6 +3,7 @@
 
 #include "model/dependencies.h"
 #include "model/status.h"
+#include "server-lite/fsm/command_rules.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/runs/runs.h"
@@ -48,6 +49,9 @@ bool has_status_by_itself(const model::Job& job) {
 }
 
 }  // namespace
+
+StateWriter::StateWriter(State& state, uint64_t index, int64_t time, Changes& changes, std::string_view cause)
+    : s_(state), rules_(&legacy::rules_for(state)), index_(index), time_(time), changes_(changes), cause_(cause) {}
 
 void StateWriter::note(TableId table, std::shared_ptr<const void> before, std::shared_ptr<const void> after) {
     const auto number = static_cast<size_t>(table);
@@ -206,13 +210,21 @@ void StateWriter::finish() {
     summaries_.clear();
 }
 
+bool CommandRules::counts_for_status(const AllocRecord& record, const model::Job& job) const {
+    return !is_leftover(record, job);
+}
+
+bool CommandRules::waits_for_slots(const model::Job& job) const {
+    return std::ranges::any_of(job.task_groups(), &model::TaskGroup::has_max_concurrent);
+}
+
 std::string StateWriter::job_status(const model::Job& job) const {
     const bool stopped = job.stop();
     if (has_status_by_itself(job))
         return std::string(stopped ? model::kJobStatusDead : model::kJobStatusRunning);
     bool any = false, live = false, stopping = false;
     s_.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
-        any = any || !has(s_, Feature::Handover) || !is_leftover(*record, job);
+        any = any || rules_->counts_for_status(*record, job);
         live = !record->brief.terminal();
         stopping = stopping || !record->brief.client_terminal;
         return !live;
@@ -233,10 +245,7 @@ std::string StateWriter::job_status(const model::Job& job) const {
     }
     if (!stopped && has_held_work(summary({job.namespace_(), job.id()})))
         return std::string(model::kJobStatusPending);
-    // An array's next indexes wait for the slots of those that are stopping.
-    if (!stopped && stopping && has(s_, Feature::ArrayBackpressure) &&
-        std::ranges::any_of(job.task_groups(), &model::TaskGroup::has_max_concurrent))
-        return std::string(model::kJobStatusPending);
+    if (!stopped && stopping && rules_->waits_for_slots(job)) return std::string(model::kJobStatusPending);
     if (stopped || any) return std::string(model::kJobStatusDead);
     return std::string(model::kJobStatusPending);
 }
@@ -486,6 +495,7 @@ Status StateWriter::set_feature_level(const cmd::FeatureLevel& features) {
     auto next = std::make_shared<cmd::FeatureLevel>(features);
     if (!log_id(s_).empty()) next->set_log_id(log_id(s_));
     s_.features = std::move(next);
+    rules_ = &legacy::rules_for(s_);
     return {};
 }
 

@@ -16,17 +16,18 @@
 
 namespace drover::server {
 
+class CommandRules;
 class RunResults;
 
 class StateWriter {
  public:
     // `changes` gets one for each row that the command touches, however often it does. `cause`: see Change.
-    StateWriter(State& state, uint64_t index, int64_t time, Changes& changes, std::string_view cause = {})
-        : s_(state), index_(index), time_(time), changes_(changes), cause_(cause) {}
+    StateWriter(State& state, uint64_t index, int64_t time, Changes& changes, std::string_view cause = {});
 
     State& state() { return s_; }
     uint64_t index() const { return index_; }
     int64_t time() const { return time_; }
+    const CommandRules& rules() const { return *rules_; }  // of the state's feature level
 
     template <class T>
     void put(RowPtr<T> row) {
@@ -111,6 +112,7 @@ class StateWriter {
     std::string job_status(const model::Job& job) const;
 
     State& s_;
+    const CommandRules* rules_;
     uint64_t index_;
     int64_t time_;
     Changes& changes_;

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/fsm/legacy/run_commands.h"
-
+// Level3Rules for runs. They keep a run's progress by moving its finished allocations into each new job
+// version.
 #include "model/runs.h"
 #include "model/status.h"
+#include "server-lite/fsm/legacy/level3_rules.h"
 #include "server-lite/fsm/run_changes.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/runs.h"
@@ -38,9 +39,14 @@ void continue_array(StateWriter& w, const model::Job& before, const AllocRecord&
         move_to_version(w, record, job);
 }
 
+bool completed_before_moving(const AllocRecord& record) {
+    return !record.brief.server_terminal && record.brief.client_status == model::kAllocClientComplete &&
+           record.alloc->desired_transition().migrate();
+}
+
 }  // namespace
 
-void continue_run(StateWriter& w, const model::Job& before) {
+void Level3Rules::continue_run(StateWriter& w, const model::Job& before) const {
     const JobId id = {before.namespace_(), before.id()};
     const auto job = w.state().job(id.first, id.second);
     const bool move_all = only_concurrency_differs(before, *job);
@@ -58,7 +64,7 @@ void continue_run(StateWriter& w, const model::Job& before) {
     }
 }
 
-Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& command) {
+Status Level3Rules::retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& command) const {
     RunRetry retry(w, before, command);
     if (before->stop()) retry.cancel_other_indexes();
     DROVER_TRY(const auto job, retry.start_version());
@@ -67,9 +73,12 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
     return {};
 }
 
-JobPtr version_to_finish_in(const State& state, const AllocRecord& record) {
-    if (record.job->type() != model::kJobTypeBatch || record.brief.terminal() || !has(state, Feature::Runs) ||
-        has(state, Feature::RunResults))
+void Level3Rules::end_run(model::JobSummary& summary, const std::string& outcome) const {
+    summary.set_outcome(outcome);
+}
+
+JobPtr Level3Rules::version_to_finish_in(const State& state, const AllocRecord& record) const {
+    if (record.job->type() != model::kJobTypeBatch || record.brief.terminal() || !has(state, Feature::Runs))
         return record.job;
     const auto job = state.job(record.brief.ns, record.brief.job_id);
     const bool continues = job && job->create_index() == record.job->create_index() &&
@@ -78,10 +87,15 @@ JobPtr version_to_finish_in(const State& state, const AllocRecord& record) {
     return continues ? job : record.job;
 }
 
-bool finished_before_moving(const State& state, const AllocRecord& record) {
-    return !has(state, Feature::RunResults) && !record.brief.server_terminal &&
-           record.brief.client_status == model::kAllocClientComplete &&
-           record.alloc->desired_transition().migrate();
+bool Level3Rules::finished_before_moving(const AllocRecord& record) const {
+    return completed_before_moving(record) || CommandRules::finished_before_moving(record);
+}
+
+bool Level3Rules::is_work_done(const State& state, const RunResults& results, const model::Allocation& placed,
+                               const model::Job& job) const {
+    const auto previous = state.alloc(placed.previous_allocation());
+    return (previous && completed_before_moving(*previous)) ||
+           CommandRules::is_work_done(state, results, placed, job);
 }
 
 // Summaries keep their ModifyIndex, because nothing has happened to their jobs.
