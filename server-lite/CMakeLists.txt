@@ -23,6 +23,7 @@ endfunction()
 foreach(module IN LISTS modules)
   add_subdirectory(${module})
 endforeach()
+add_subdirectory(legacy)
 
 drover_room(NAME server-lite PCH SERVER SUBS server_endpoints
   SRCS
@@ -99,7 +100,7 @@ drover_test(NAME server_retries PCH SERVER DEPS server-lite simulation jobspec
   SRCS
     endpoints/write_result_test.cpp
 )
-drover_test(NAME server_legacy_runs PCH SERVER DEPS server-lite SRCS fsm/legacy/run_commands_test.cpp)
+drover_test(NAME server_legacy_runs PCH SERVER DEPS server-lite SRCS legacy/replay_test.cpp)
 drover_test(NAME server_lookups PCH SERVER DEPS server-lite SRCS state/lookups_test.cpp)
 drover_test(NAME server_handover PCH SERVER DEPS server-lite SRCS scheduler/reconcile/handover_test.cpp)
 drover_test(NAME server_plugin_versions PCH SERVER DEPS server-lite SRCS endpoints/health/plugin_versions_test.cpp)

@@ -24,10 +24,10 @@ DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/", 
         "tests/released/1e678f71/", "tests/released/e356be77/")
 # Banned in rooms that must be pure: no clock, thread, randomness, environment or file of their own.
 PURE = ("server-lite/membership/gossip/", "server-lite/log/raft/", "server-lite/fsm/", "server-lite/state/",
-        "server-lite/admission/", "server-lite/testing/gossip_simulation", "app/simulator/replay/",
-        "server-lite/scheduler/", "lib/hcl/", "lib/template/", "agent/task/task_machine", "agent/task/restart_policy",
-        "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff", "agent/alloc/health",
-        "agent/alloc/start_gate")
+        "server-lite/admission/", "server-lite/legacy/", "server-lite/testing/gossip_simulation",
+        "app/simulator/replay/", "server-lite/scheduler/", "lib/hcl/", "lib/template/", "agent/task/task_machine",
+        "agent/task/restart_policy", "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff",
+        "agent/alloc/health", "agent/alloc/start_gate")
 IMPURE = re.compile(r"\b(unix_now|mono_now|new_uuid|getenv|std::thread|random_device|system_clock::now|"
                     r"steady_clock::now|::open\(|std::ifstream)\b")
 # Only lib/model/endings.cpp may decide anything by an allocation's descriptions. The redactor only rewrites one.

@@ -24,8 +24,6 @@ drover_server_module(
     dependencies.cpp
     fsm.cpp
     ledger.cpp
-    legacy/level3_rules.cpp
-    legacy/run_commands.cpp
     proposal_cache.cpp
     record_results.cpp
     restore_runs.cpp

@@ -4,7 +4,6 @@ drover_server_module(
     alloc_failure.cpp
     attempts.cpp
     dependencies.cpp
-    legacy/derived_results.cpp
     run_results.cpp
     run_slots.cpp
     runs.cpp

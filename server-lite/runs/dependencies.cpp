@@ -7,7 +7,7 @@
 #include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/runs/legacy/derived_results.h"
+#include "server-lite/runs/derived_results.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
 

@@ -8,7 +8,7 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/runs/attempts.h"
-#include "server-lite/runs/legacy/derived_results.h"
+#include "server-lite/runs/derived_results.h"
 #include "server-lite/runs/runs.h"
 
 namespace drover::server {

@@ -11,7 +11,7 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/runs/alloc_failure.h"
-#include "server-lite/runs/legacy/derived_results.h"
+#include "server-lite/runs/derived_results.h"
 #include "server-lite/runs/run_slots.h"
 #include "server-lite/state/request_mix.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/runs/legacy/derived_results.h"
+#include "server-lite/runs/derived_results.h"
 
 #include "model/gang_lifecycle.h"
 #include "model/gangs.h"

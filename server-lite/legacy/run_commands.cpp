@@ -3,8 +3,8 @@
 // version.
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/fsm/legacy/level3_rules.h"
 #include "server-lite/fsm/run_changes.h"
+#include "server-lite/legacy/level3_rules.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/fsm/legacy/level3_rules.h"
+#include "server-lite/legacy/level3_rules.h"
 
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
