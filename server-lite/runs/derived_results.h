@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Derives the results of a run from its allocations, as servers do below Feature::RunResults. Frozen: the FSM
-// stores what these functions return, so released logs replay to the same state only if they do not change.
+// Derives the results of a run from its allocations, as servers do below Feature::RunResults. legacy/ defines
+// these functions. Frozen: the FSM stores what they return, so released logs replay to the same state only if
+// they do not change.
 #pragma once
 #include "server-lite/runs/run_slots.h"
 
