@@ -14,6 +14,7 @@
 #include "cli/submit/run_output.h"
 #include "cli/submit/terminal_session.h"
 #include "jobspec/job.h"
+#include "model/feature_level.h"
 #include "model/runs.h"
 #include "proto/cluster/cluster.pb.h"
 
@@ -30,10 +31,7 @@ bool may_be_refusal(const Error& error) {
     return response->reason != ErrorReason::AgentLimit;
 }
 
-// Registers a new job exactly once, and returns the server's warnings. A request that fails may still have
-// taken effect, and the API reports both refusals and outages as 500, so the job's existence decides. The
-// enforced index keeps a repeated request from creating a second version.
-Result<std::string> register_once(api::Client& client, const RunSpec& spec, const model::Namespace& ns) {
+Result<cluster::JobRegisterRequest> run_registration(const RunSpec& spec, const model::Namespace& ns) {
     DROVER_TRY(const auto job_file, run_job_file(spec, ns));
     cluster::JobRegisterRequest request;
     DROVER_CHECK(jobspec::parse_job({.text = job_file}, *request.mutable_job()).status());
@@ -42,6 +40,13 @@ Result<std::string> register_once(api::Client& client, const RunSpec& spec, cons
     request.set_private_environment(init::encode_entries(spec.private_env));
     request.mutable_submission()->set_source(job_file);
     request.mutable_submission()->set_format("hcl2");
+    return request;
+}
+
+// Registers a new job exactly once, and returns the server's warnings. A request that fails may still have
+// taken effect, and the API reports both refusals and outages as 500, so the job's existence decides. The
+// enforced index keeps a repeated request from creating a second version.
+Result<std::string> register_once(api::Client& client, const cluster::JobRegisterRequest& request) {
     const auto& id = request.job().id();
     const int64_t deadline = mono_now() + kMinute;
     int refusals = 0;
@@ -113,12 +118,17 @@ Result<model::Namespace> read_run_namespace(api::Client& client) {
 }
 
 Status register_run(const Streams& io, api::Client& client, RunSpec spec, const model::Namespace& ns) {
-    auto warnings = register_once(client, spec, ns);
-    // The API has no other way to learn the feature level. Older servers would drop a private environment.
-    if (!warnings && spec.private_env.empty() &&
-        api::request_reason(warnings.error()) == ErrorReason::NeedsFeatureLevel) {
+    DROVER_TRY(const auto request, run_registration(spec, ns));
+    auto warnings = register_once(client, request);
+    // The API has no other way to learn the feature level.
+    if (!warnings && api::request_reason(warnings.error()) == ErrorReason::NeedsFeatureLevel) {
         spec.for_older_servers = true;
-        warnings = register_once(client, spec, ns);
+        DROVER_TRY(const auto older, run_registration(spec, ns));
+        // If the level stays the same, one of the user's options needs it. The refusal then stands: an older
+        // server could drop that option, and a cluster that has just raised its level would lose the
+        // defaults.
+        if (model::required_level(older).server < model::required_level(request).server)
+            warnings = register_once(client, older);
     }
     if (!warnings) return warnings.error();
     if (!warnings->empty()) io.warn_line(trim(*warnings));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <filesystem>
 
+#include "base/error_reason.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/job/plain_error.h"
@@ -251,6 +252,26 @@ TEST_F(Submit, BadInputIsExplained) {
         shows(console.err, problem);
     }
     EXPECT_TRUE(requests_.empty());
+}
+
+TEST_F(Submit, OnlyDefaultsAreLeftOutForOlderServers) {
+    set_job_exists(false);
+    // The level is raised as soon as a request lacks the defaults.
+    cluster_.on<cluster::JobRegisterRequest, cluster::JobRegisterResponse>(
+        "Job.Register", [this](const auto& request) -> Result<cluster::JobRegisterResponse> {
+            if (request.job().task_groups(0).disconnect().wait_until_lost())
+                return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
+                                  "the job needs feature level 4");
+            requests_.push_back(request);
+            return cluster::JobRegisterResponse();
+        });
+    EXPECT_FALSE(submitted("train").task_groups(0).tasks(0).has_init());
+    for (const std::string option : {"-signal=B:USR1@5m", "-defaults=slurm"}) {
+        Console console;
+        EXPECT_EQ(run_command_line({"submit", "-detach", option, "train"}, console.streams), 125) << option;
+        shows(console.err, "needs feature level 4");
+    }
+    EXPECT_EQ(requests_.size(), 1U);
 }
 
 TEST_F(Submit, AFailedRequestIsRepeatedOnlyIfItHadNoEffect) {
