@@ -11,6 +11,11 @@ from proto_schema import Schema, SourceError, enum_name, is_repeated, map_value
 Json = dict[str, Any]
 
 INLINE_WIDTH = 160
+REASON_HEADER: Json = {
+    "description": "Identifies an error that a client may want to handle; other errors have no such header. "
+                   "http-api.md lists the values. Ignore a value that you do not know.",
+    "schema": {"type": "string", "example": "no-leader"},
+}
 NANOSECONDS: Json = {"type": "integer", "format": "int64", "x-unit": "nanoseconds"}
 TIME_SCHEMAS: dict[str, Json] = {
     "DURATION": NANOSECONDS,
@@ -172,6 +177,7 @@ def openapi_document(schema: Schema, endpoints: list[Endpoint]) -> str:
             "parameters": {name: builder.parameter(name, "query", spec)
                            for group in COMMON_PARAMETERS.values() for name, spec in group.items()},
             "responses": {"Error": {"description": "An error message.",
+                                    "headers": {"X-Drover-Error-Reason": REASON_HEADER},
                                     "content": {"text/plain": {"schema": {"type": "string"}}}}},
             "schemas": dict(sorted(builder.components.items())),
         },
