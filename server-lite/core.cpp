@@ -94,7 +94,11 @@ Status Core::check_command(const cmd::Command& command) const {
     const auto state = store.snapshot();
     DROVER_CHECK(check_feature_level(*state, upgrades_, command));
     const auto leading = admission::depends_on_memory(command) ? term() : nullptr;
-    return leading ? admission::check_memory(*state, leading->health.fullest_server(), command) : Status();
+    if (!leading) return {};
+    const auto fullest = leading->health.fullest_server();
+    auto fits = admission::check_memory(*state, fullest, command);
+    if (!fits) leading->health.note_memory_refusal(fullest);
+    return fits;
 }
 
 void Core::stop_rpc() {

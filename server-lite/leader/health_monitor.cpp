@@ -17,6 +17,7 @@ constexpr int64_t kProbeIntervalNs = kSecond;
 // Outlasts a server's restart. No purge can lower the use of one that stays down, so it must not count for
 // ever.
 constexpr int64_t kMemoryReportValidNs = kMinute;
+constexpr int64_t kMemoryRefusalKeptNs = kMinute;
 // The rounds of probes for which a fault must last. It outlasts the reconnect delay after a server's restart.
 constexpr int kFaultyRoundsMax = 5;
 // The minimum `last_contact_threshold` with etcd. There, a server's last contact is the last renewal of its
@@ -288,6 +289,18 @@ ServerMemoryUse HealthMonitor::fullest_server() const {
     for (const auto& [id, report] : probes_->memory)
         if (report.use.percent() > fullest.percent()) fullest = report.use;
     return fullest;
+}
+
+void HealthMonitor::note_memory_refusal(const ServerMemoryUse& use) {
+    const std::lock_guard lock(mutex_);
+    memory_refusal_ = use;
+    memory_refused_at_ = replica_.runtime.mono_now();
+}
+
+std::optional<ServerMemoryUse> HealthMonitor::recent_memory_refusal() const {
+    const std::lock_guard lock(mutex_);
+    if (replica_.runtime.mono_now() - memory_refused_at_ > kMemoryRefusalKeptNs) return std::nullopt;
+    return memory_refusal_;
 }
 
 bool HealthMonitor::is_stable(const std::string& server_id) const {

@@ -30,6 +30,10 @@ class HealthMonitor final : public Duty {
     std::map<std::string, model::ServerReport> server_reports() const;
     // Returns the server that uses the largest part of its memory, among those that have reported recently.
     ServerMemoryUse fullest_server() const;
+    // The use includes the Raft log until its next compaction, so it can fall right after a refusal. These
+    // keep the use at the latest refusal for a minute, so that the user can still find the reason.
+    void note_memory_refusal(const ServerMemoryUse& use);
+    std::optional<ServerMemoryUse> recent_memory_refusal() const;
     bool clock_in_doubt() const;  // see Term
     // Returns when this server last had a fault that can keep nodes from reaching it, in monotonic time.
     std::optional<int64_t> last_faulty() const;
@@ -54,6 +58,8 @@ class HealthMonitor final : public Duty {
     // When each server became healthy: server ID -> (monotonic time, Unix time).
     std::map<std::string, std::pair<int64_t, int64_t>> healthy_since_;
     std::optional<int64_t> last_faulty_;
+    std::optional<ServerMemoryUse> memory_refusal_;
+    int64_t memory_refused_at_ = 0;  // in monotonic time
 };
 
 }  // namespace drover::server

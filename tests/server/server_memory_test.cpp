@@ -86,12 +86,21 @@ class ServerMemory : public ::testing::Test {
     std::vector<JobPtr> children(const std::string& id) const {
         return core_.store.snapshot()->job_children("default", id);
     }
-    std::string severity() {
+    cluster::Problem memory_problem() {
         const auto found = testing::ask<cluster::ProblemsResponse>(*router_, "ClusterHealth.Problems",
                                                                    cluster::ListRequest());
         for (const auto& problem : found.list().problems())
-            if (problem.kind() == "server-memory") return problem.severity();
-        return "";
+            if (problem.kind() == "server-memory") return problem;
+        return {};
+    }
+    std::string severity() { return memory_problem().severity(); }
+    double highest_percent() {
+        cluster::MetricsRequest request;
+        request.set_server(true);
+        const auto found = testing::ask<cluster::MetricsResponse>(*router_, "Cluster.Metrics", request);
+        for (const auto& gauge : found.gauges())
+            if (gauge.name().ends_with("memory.highest_percent")) return gauge.value();
+        return -1;
     }
 
     std::atomic<uint64_t> percent_ = 0;
@@ -134,6 +143,27 @@ TEST_F(ServerMemory, HealthWarnsBeforeWorkIsRefused) {
     EXPECT_EQ(submit(job("web")), "");
     percent_ = 70;
     EXPECT_EQ(severity(), "critical");
+}
+
+TEST_F(ServerMemory, HealthExplainsARefusalAfterTheUseHasFallen) {
+    percent_ = 80;
+    ASSERT_NE(submit(job("web")), "");
+    percent_ = 40;
+    testing::advance(50 * kSecond);
+    EXPECT_EQ(submit(job("web")), "");
+    EXPECT_EQ(severity(), "warning");
+    const auto description = memory_problem().description();
+    EXPECT_NE(description.find("refused in the last minute, when the server used 80 of 100 MB"),
+              std::string::npos);
+    EXPECT_TRUE(description.ends_with("drover system gc")) << description;
+    EXPECT_EQ(highest_percent(), 80);
+    percent_ = 85;
+    EXPECT_EQ(severity(), "critical");
+    EXPECT_EQ(highest_percent(), 85);
+    percent_ = 40;
+    testing::advance(11 * kSecond);
+    EXPECT_EQ(severity(), "");
+    EXPECT_EQ(highest_percent(), 40);
 }
 
 TEST_F(ServerMemory, TheNamespaceThatStoresTheMostIsRefusedFirst) {

@@ -178,7 +178,7 @@ class HealthService {
         auto reports = monitor.server_reports();
         reports[health.leader()] = reporter_.report();
         auto problems = find_server_problems(health, reports, now);
-        add_memory_problem(monitor.fullest_server(), problems);
+        add_memory_problem(monitor.fullest_server(), monitor.recent_memory_refusal(), problems);
         return problems;
     }
 

@@ -362,8 +362,20 @@ ProblemVector find_server_problems(const cluster::OperatorHealth& health,
     return out;
 }
 
-void add_memory_problem(const ServerMemoryUse& fullest, ProblemVector& out) {
+void add_memory_problem(const ServerMemoryUse& fullest, const std::optional<ServerMemoryUse>& refusal,
+                        ProblemVector& out) {
+    constexpr std::string_view kAdvice =
+        "Purge jobs (a parent's with job stop -children), add memory, or run: drover system gc";
+    const auto amount = [](const MemoryUse& use) {
+        return fmt::format("{} of {} MB of memory ({}%)", use.used >> 20U, use.limit >> 20U, use.percent());
+    };
     const auto pressure = fullest.pressure();
+    if (refusal && pressure < MemoryPressure::LargestUser)
+        return ProblemSubject(out, refusal->server)
+            .add("server-memory", kSeverityWarning,
+                 fmt::format("Work was refused in the last minute, when the server used {}. It is accepted "
+                             "again. {}",
+                             amount(*refusal), kAdvice));
     if (pressure == MemoryPressure::None) return;
     const char* effect = "New work will be refused if this grows";
     if (pressure == MemoryPressure::LargestUser)
@@ -372,9 +384,7 @@ void add_memory_problem(const ServerMemoryUse& fullest, ProblemVector& out) {
     if (pressure == MemoryPressure::Exhausted) effect = "New work and updates are refused";
     ProblemSubject(out, fullest.server)
         .add("server-memory", pressure == MemoryPressure::High ? kSeverityWarning : kSeverityCritical,
-             fmt::format("The server uses {} of {} MB of memory ({}%). {}. Purge jobs (a parent's with "
-                         "job stop -children), add memory, or run: drover system gc",
-                         fullest.used >> 20U, fullest.limit >> 20U, fullest.percent(), effect));
+             fmt::format("The server uses {}. {}. {}", amount(fullest), effect, kAdvice));
 }
 
 void add_membership_problems(const State& current, const std::string& region,

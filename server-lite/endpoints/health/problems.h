@@ -25,8 +25,10 @@ ProblemVector find_region_problems(const State& state, const std::string& region
 // `reports` is keyed by server ID.
 ProblemVector find_server_problems(const cluster::OperatorHealth& health,
                                    const std::map<std::string, model::ServerReport>& reports, int64_t now);
-// Adds a problem if the server with the least room is short of memory, or soon will be.
-void add_memory_problem(const ServerMemoryUse& fullest, ProblemVector& out);
+// Adds a problem if the server with the least room is short of memory, or soon will be. `refusal` is the use
+// at which work was refused recently, if any was.
+void add_memory_problem(const ServerMemoryUse& fullest, const std::optional<ServerMemoryUse>& refusal,
+                        ProblemVector& out);
 // Adds the problems that absent servers and unreachable regions cause. `region_errors` is keyed by region.
 void add_membership_problems(const State& current, const std::string& region,
                              const std::vector<raft::Peer>& peers,

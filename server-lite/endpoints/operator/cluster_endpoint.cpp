@@ -158,7 +158,9 @@ void consensus_metrics(Replica& replica, ServerMetrics& metrics, const DutyRef<L
     ports::add_gauge(out, "nomad.memory.used_bytes", {}, memory.used);
     ports::add_gauge(out, "nomad.memory.limit_bytes", {}, memory.limit);
     if (!term) return;
-    ports::add_gauge(out, "nomad.memory.highest_percent", {}, term->health.fullest_server().percent());
+    const auto refusal = term->health.recent_memory_refusal();
+    ports::add_gauge(out, "nomad.memory.highest_percent", {},
+                     std::max(term->health.fullest_server().percent(), refusal ? refusal->percent() : 0));
     const auto health = term->health.report();
     ports::add_gauge(out, "nomad.autopilot.healthy", {}, health.healthy());
     ports::add_gauge(out, "nomad.autopilot.failure_tolerance", {}, health.failure_tolerance());
