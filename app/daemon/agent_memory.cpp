@@ -60,8 +60,10 @@ class MemoryMeter {
         }
         if (now < use_expires_) return last_;
         use_expires_ = now + kUseValidNs;
+        // In the other order, pages that the background thread returns in between would count as used.
+        const uint64_t unreturned = freed_bytes();
         const server::MemoryUse resident{anonymous_bytes(), last_.limit};
-        const uint64_t freed = std::min(freed_bytes(), resident.used);
+        const uint64_t freed = std::min(unreturned, resident.used);
         // The kernel counts freed memory too, so near the limit it cannot wait for the background thread.
         if (resident.pressure() >= server::MemoryPressure::LargestUser && freed > resident.limit / 100)
             mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
