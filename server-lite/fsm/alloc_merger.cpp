@@ -34,10 +34,9 @@ bool rolls_back_in_steps(const State& state, const model::Job& job, const model:
                          const model::Allocation& seen) {
     const auto* group = model::find_group(job, seen.task_group());
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
-    return !model::runs_to_completion(job.type()) &&
-           !model::terminal(seen) && runs.create_index() == job.create_index() &&
-           runs.job_modify_index() > job.job_modify_index() && group && group->update().max_parallel() > 0 &&
-           group->gang().empty() &&
+    return !model::runs_to_completion(job.type()) && !model::terminal(seen) &&
+           runs.create_index() == job.create_index() && runs.job_modify_index() > job.job_modify_index() &&
+           group && group->update().max_parallel() > 0 && group->gang().empty() &&
            (!deployment ||
             (deployment->status() == model::kDeploymentSuccessful && !deployment->is_multiregion()));
 }
@@ -52,8 +51,8 @@ bool may_be_stopping(const model::Job& runs, const model::Allocation& seen) {
 
 // Returns true if the allocation is stopping. Its replacement must wait for it, and it may yet succeed.
 bool is_handing_over(const model::Job& job, const model::Job& runs, const model::Allocation& seen) {
-    return may_be_stopping(runs, seen) &&
-           model::is_interruption(seen.stop_reason()) && runs.job_modify_index() == job.job_modify_index();
+    return may_be_stopping(runs, seen) && model::is_interruption(seen.stop_reason()) &&
+           runs.job_modify_index() == job.job_modify_index();
 }
 
 // Returns true if batch work was given up with its node, had in fact succeeded, and has no replacement yet.
@@ -82,8 +81,8 @@ void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, con
     if (job->stop() || !in_pool(*job, node) || seen.deployment_status().canary()) return;
     if (const auto version = adoptable_version(held))
         adopt(node, seen, version);
-    else if (runs && (rolls_back_in_steps(w_.state(), *job, *runs, seen) ||
-                      is_handing_over(*job, *runs, seen)))
+    else if (runs &&
+             (rolls_back_in_steps(w_.state(), *job, *runs, seen) || is_handing_over(*job, *runs, seen)))
         adopt(node, seen, runs);
     else
         end_predecessors(*job, seen);
@@ -125,7 +124,8 @@ bool AllocMerger::keeps_claims(const model::Allocation& seen) const {
 
 void AllocMerger::keep_changes_in_flight(model::Allocation& alloc, const model::Allocation& seen) const {
     // As when a node reconnects, the evaluation for `lost_after` no longer applies.
-    if (alloc.client_status() == model::kAllocClientUnknown && seen.client_status() != model::kAllocClientUnknown)
+    if (alloc.client_status() == model::kAllocClientUnknown &&
+        seen.client_status() != model::kAllocClientUnknown)
         alloc.clear_followup_eval_id();
     if (source_ == Source::Servers && seen.desired_transition().has_template_restart_time())
         alloc.mutable_desired_transition()->set_template_restart_time(
@@ -209,9 +209,9 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
 
 // The node stops `seen`. Its predecessors must be replaced now, even if their own nodes never report.
 void AllocMerger::end_predecessors(const model::Job& job, const model::Allocation& seen) {
-    const bool has_claim =
-        keeps_claims(seen) &&
-        std::ranges::any_of(seen.volumes(), [](const auto& volume) { return volume.second.sticky(); });
+    const bool has_claim = keeps_claims(seen) && std::ranges::any_of(seen.volumes(), [](const auto& volume) {
+                               return volume.second.sticky();
+                           });
     const bool may_have_finished = model::runs_to_completion(job.type());
     if (may_have_finished && !has_claim) return;
     for (const auto& id : slot_of(job, seen)) {
@@ -253,7 +253,8 @@ void AllocMerger::stop(const AllocPtr& record, model::StopReason reason, std::st
     });
 }
 
-void AllocMerger::request_stop(model::Allocation& alloc, const model::Job& /*job*/, model::StopReason reason) {
+void AllocMerger::request_stop(model::Allocation& alloc, const model::Job& /*job*/,
+                               model::StopReason reason) {
     mark_stopped(w_, alloc, reason);
 }
 

@@ -81,8 +81,9 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
             put_launch(w, *parent, launch.child_at(), launch.refusal());
             return {};
         }
-        if (const auto run =
-                parent->periodic().prohibit_overlap() ? w.rules().unfinished_child(state, *parent) : nullptr) {
+        if (const auto run = parent->periodic().prohibit_overlap()
+                                 ? w.rules().unfinished_child(state, *parent)
+                                 : nullptr) {
             skip_launch(w, *last, launch.child_at(), *run);
             return {};
         }

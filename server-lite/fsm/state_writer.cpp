@@ -51,7 +51,12 @@ bool has_status_by_itself(const model::Job& job) {
 }  // namespace
 
 StateWriter::StateWriter(State& state, uint64_t index, int64_t time, Changes& changes, std::string_view cause)
-    : s_(state), rules_(&legacy::rules_for(state)), index_(index), time_(time), changes_(changes), cause_(cause) {}
+    : s_(state),
+      rules_(&legacy::rules_for(state)),
+      index_(index),
+      time_(time),
+      changes_(changes),
+      cause_(cause) {}
 
 void StateWriter::note(TableId table, std::shared_ptr<const void> before, std::shared_ptr<const void> after) {
     const auto number = static_cast<size_t>(table);

@@ -21,7 +21,8 @@ class Level3Merger final : public AllocMerger {
 
  private:
     bool keeps_claims(const model::Allocation& /*seen*/) const override { return false; }
-    void keep_changes_in_flight(model::Allocation& /*alloc*/, const model::Allocation& /*seen*/) const override {}
+    void keep_changes_in_flight(model::Allocation& /*alloc*/,
+                                const model::Allocation& /*seen*/) const override {}
 
     // Of the ended allocations of a sysbatch job, these levels' schedulers replace only evicted ones.
     void request_stop(model::Allocation& alloc, const model::Job& job, model::StopReason reason) override {
@@ -37,7 +38,8 @@ const CommandRules& rules_for(const State& state) {
     static const CommandRules kCurrent;
     static const Level3Rules kLevel3;
     // One check decides for all the features that Level3Rules lack, because they came together.
-    static_assert(Feature::RunResults == Feature::ArrayBackpressure && Feature::RunResults == Feature::ForcedStop &&
+    static_assert(Feature::RunResults == Feature::ArrayBackpressure &&
+                  Feature::RunResults == Feature::ForcedStop &&
                   Feature::RunResults == Feature::RestoreInFlight);
     return has(state, Feature::RunResults) ? kCurrent : kLevel3;
 }
@@ -60,8 +62,9 @@ JobPtr Level3Rules::unfinished_child(const State& state, const model::Job& paren
 }
 
 void Level3Rules::lose_stopping(StateWriter& w, const AllocPtr& record) const {
-    change_alloc(w, record,
-                 [](model::Allocation& alloc) { alloc.set_client_status(std::string(model::kAllocClientLost)); });
+    change_alloc(w, record, [](model::Allocation& alloc) {
+        alloc.set_client_status(std::string(model::kAllocClientLost));
+    });
 }
 
 std::unique_ptr<AllocMerger> Level3Rules::alloc_merger(StateWriter& w, AllocMerger::Source source) const {

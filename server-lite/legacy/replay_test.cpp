@@ -230,12 +230,24 @@ class RandomClusterLog : RandomRunLog {
         using Log = RandomClusterLog;
         using Step = void (Log::*)();
         constexpr int kClusters = 150, kCommandsPerCluster = 50;
-        const std::vector<Step> steps = {
-            &Log::update,          &Log::place_with_volume, &Log::place_with_volume, &Log::place_with_volume,
-            &Log::report,          &Log::stop_alloc,        &Log::stop_alloc,        &Log::finish_eval,
-            &Log::update_in_place, &Log::disconnect,        &Log::request_transition, &Log::reconnect,
-            &Log::change_node,     &Log::deregister,        &Log::purge,             &Log::launch,
-            &Log::save,            &Log::restore};
+        const std::vector<Step> steps = {&Log::update,
+                                         &Log::place_with_volume,
+                                         &Log::place_with_volume,
+                                         &Log::place_with_volume,
+                                         &Log::report,
+                                         &Log::stop_alloc,
+                                         &Log::stop_alloc,
+                                         &Log::finish_eval,
+                                         &Log::update_in_place,
+                                         &Log::disconnect,
+                                         &Log::request_transition,
+                                         &Log::reconnect,
+                                         &Log::change_node,
+                                         &Log::deregister,
+                                         &Log::purge,
+                                         &Log::launch,
+                                         &Log::save,
+                                         &Log::restore};
         for (int cluster = 0; cluster < kClusters; ++cluster) {
             state_ = State();
             id_ = "job";
@@ -386,7 +398,8 @@ class RandomClusterLog : RandomRunLog {
         const auto record = pick_alloc();
         if (!record) return;
         cmd::Command command;
-        auto& wanted = (*command.mutable_alloc_transition()->mutable_transitions())[std::string(record->brief.id)];
+        auto& wanted =
+            (*command.mutable_alloc_transition()->mutable_transitions())[std::string(record->brief.id)];
         wanted.set_force_stop(pick(2) == 0);
         if (pick(2) == 0) wanted.set_migrate(true);
         if (pick(2) == 0) wanted.set_template_restart_time(static_cast<int64_t>(index_));
@@ -423,7 +436,8 @@ class RandomClusterLog : RandomRunLog {
                 *held.mutable_alloc() = record->alloc.whole();
                 held.set_job_modify_index(record->job->job_modify_index());
                 held.set_job_submit_time(record->job->submit_time());
-                if (model::client_terminal(held.alloc())) held.mutable_alloc()->set_end_cause(model::END_STOPPED);
+                if (model::client_terminal(held.alloc()))
+                    held.mutable_alloc()->set_end_cause(model::END_STOPPED);
             }
             apply(std::move(command));
         }
