@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Server: one server of the cluster in this process: log, state, evaluation broker, scheduler workers, plan
-// applier, heartbeats and the cluster RPC. Made by cli/agent/agent_main.cpp; everything else asks through
+// applier, heartbeats and the cluster RPC. Made by daemon/agent_process.cpp; everything else asks through
 // port(). Never includes the agent: they meet at the cluster RPC.
 #pragma once
 #include <memory>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The agent's configuration from files: load, merge, defaults, checks. Called by cli/agent/agent_main.cpp;
+// The agent's configuration from files: load, merge, defaults, checks. Called by daemon/agent_config.cpp;
 // flags are laid over the result there. Files are HCL or JSON of HCL; keys that drover does not know are
 // refused at their place.
 #pragma once

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// HttpServer: the /v1 API of one agent. Started by cli/agent/agent_main.cpp with the ports to ask through. It
+// HttpServer: the /v1 API of one agent. Started by daemon/agent_process.cpp with the ports to ask through. It
 // owns its threads; listen() returns when every address is listening, stop() when every connection is closed
 // and no callback of the ports will reach it any more. It never keeps state of its own: everything shown is
 // asked for.
