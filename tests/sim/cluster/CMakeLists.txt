@@ -9,7 +9,7 @@ drover_test(NAME cluster_sim LABEL sim PCH SERVER TIMEOUT 900 DEPS server-lite s
     follower_workers_test.cpp
     gang_checks.cpp
     gangs_test.cpp
-    gpu_teams_test.cpp
+    gpu_quotas_test.cpp
     lost_servers_test.cpp
     queue_properties_test.cpp
     quota_sharing_test.cpp

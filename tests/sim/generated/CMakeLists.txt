@@ -8,12 +8,15 @@ drover_test(NAME cluster_sim_generated LABEL sim PCH SERVER TIMEOUT 900
     convergence.cpp
     generated_test.cpp
     generator.cpp
+    gpu_checks.cpp
+    gpu_view.cpp
     job_file.cpp
     ledger.cpp
     lost_servers.cpp
     observer.cpp
     runner.cpp
     scenario.cpp
+    teams.cpp
     user.cpp
 )
 target_compile_definitions(cluster_sim_generated_test PRIVATE

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/gangs.h"
 #include "model/node_faults.h"
+#include "tests/sim/generated/scenario.h"
 
 namespace drover::server::sim::generated {
 
@@ -53,12 +54,12 @@ int64_t memory_of(const AllocRecord& record) {
 // Returns true for a replica that has just failed for the first time, or has failed in its job's first
 // update.
 bool keeps_capacity(const State& state, const AllocRecord& ended, const Attempt& attempt, int64_t now) {
-    const auto job = state.job("default", attempt.job_id);
+    const auto job = state.job(namespace_of(attempt.job_id), attempt.job_id);
     if (ended.brief.over || !job || job->job_modify_index() != ended.job->job_modify_index()) return false;
-    const auto deployment = state.latest_deployment("default", attempt.job_id);
+    const auto deployment = state.latest_deployment(namespace_of(attempt.job_id), attempt.job_id);
     if (deployment && (deployment->status() == model::kDeploymentFailed ||
                        deployment->status() == model::kDeploymentPaused)) {
-        const auto first = state.job_version("default", attempt.job_id, 0);
+        const auto first = state.job_version(namespace_of(attempt.job_id), attempt.job_id, 0);
         return job->version() == 1 && deployment->job_version() == 1 && first->stable() &&
                model::find_group(*first, ended.alloc.task_group());
     }
@@ -104,8 +105,8 @@ void check_unproven_update(Ledger& ledger, const State& state, const AllocRecord
                other->brief.deployment_id == deployment->id() && other->alloc.task_group() == group.name();
     };
     ledger.check("an unproven version stays within max_parallel",
-                 std::ranges::count_if(state.job_allocs("default", attempt.job_id), is_trial) <=
-                     group.update().max_parallel(),
+                 std::ranges::count_if(state.job_allocs(namespace_of(attempt.job_id), attempt.job_id),
+                                       is_trial) <= group.update().max_parallel(),
                  describe(attempt));
 }
 
@@ -144,8 +145,8 @@ void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attemp
 void check_restored_services(Ledger& ledger, const State& before, const State& saved, const State& after) {
     for (const auto& [id, attempt] : ledger.attempts) {
         const auto record = before.alloc(id);
-        const auto job = saved.job("default", attempt.job_id);
-        const auto deployment = saved.latest_deployment("default", attempt.job_id);
+        const auto job = saved.job(namespace_of(attempt.job_id), attempt.job_id);
+        const auto deployment = saved.latest_deployment(namespace_of(attempt.job_id), attempt.job_id);
         if (!record || record->brief.terminal() || !job || !job->stable() || !deployment ||
             deployment->status() != model::kDeploymentSuccessful || attempt.canary || attempt.node_failed ||
             record->job->create_index() != job->create_index() ||
@@ -173,7 +174,7 @@ bool is_on_evacuated_gpu(const State& state, const AllocRecord& record) {
 
 void check_availability(Ledger& ledger, const State& state, const AllocRecord* before,
                         const AllocRecord& after) {
-    const auto job = state.job("default", after.brief.job_id);
+    const auto job = state.job(after.brief.ns, after.brief.job_id);
     if (!job || job->stop()) return;
     if (!before && job->type() == model::kJobTypeBatch && after.brief.create_index > state.restored)
         check_kept_capacity(ledger, state, after);

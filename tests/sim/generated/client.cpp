@@ -10,6 +10,7 @@
 #include "proto/cluster/restart.pb.h"
 #include "proto/cluster/restore.pb.h"
 #include "tests/sim/generated/availability.h"
+#include "tests/sim/generated/scenario.h"
 
 namespace drover::server::sim::generated {
 
@@ -343,10 +344,10 @@ void Client::request_restart(const std::string& id, int64_t since) {
         memory_.restarts_due.erase(id);
         auto& attempt = runners.at(id)->attempt;
         const auto state = servers_.state();
-        auto job = state ? state->job("default", attempt.job_id) : nullptr;
+        auto job = state ? state->job(namespace_of(attempt.job_id), attempt.job_id) : nullptr;
         // An edit can follow the grant in the log, and still precede its response.
         while (job && job->job_modify_index() > response.meta().index())
-            job = state->job_version("default", attempt.job_id, job->version() - 1);
+            job = state->job_version(namespace_of(attempt.job_id), attempt.job_id, job->version() - 1);
         ledger.note(fmt::format("  {} may restart", describe(attempt)));
         if (const auto record = job && !job->stop() ? state->alloc(id) : nullptr;
             record && !record->brief.terminal() &&

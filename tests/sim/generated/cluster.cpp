@@ -14,6 +14,7 @@ Cluster::Cluster(const Step& settings, Coverage& coverage, bool trace)
     : world(static_cast<uint64_t>(settings.number("seed"))), ledger(world, coverage, trace) {
     const auto count = static_cast<size_t>(settings.number("servers", 1));
     auto options = testing::options(count > 1 ? dir.path : "", [&](auto& config) {
+        config.mutable_acl()->set_enabled(settings.has("people"));
         auto& server = *config.mutable_server();
         server.set_batch_eval_gc_threshold(kMinute);
         server.set_eval_gc_threshold(kMinute);
@@ -25,7 +26,9 @@ Cluster::Cluster(const Step& settings, Coverage& coverage, bool trace)
         preemption.set_sysbatch_scheduler_enabled(settings.has("preemption"));
     });
     options.snapshot_threshold = 50;
-    servers = Servers::start(world, std::move(options), count).value();
+    const auto on_apply = [this](size_t server, const raft::Entry&) { gpu_checks.before_apply(server); };
+    servers = Servers::start(world, std::move(options), count, on_apply).value();
+    if (settings.has("people")) add_people(*this);
     while (std::ssize(clients) < settings.number("nodes", 1)) add_client(settings);
     if (!settings.has("quota")) return;
     cluster::PutQuotaRequest quota;
@@ -40,13 +43,14 @@ Cluster::Cluster(const Step& settings, Coverage& coverage, bool trace)
 }
 
 Cluster::~Cluster() {
+    gpu_checks.enable(false);
     for (auto& client : clients) client.kill_agent();
 }
 
 void Cluster::add_client(const Step& settings) {
     auto node = simulated_node(world, fmt::format("n{}", clients.size()), 4, 1000, 2048);
     add_simulated_driver(node, "raw_exec");
-    add_simulated_gpus(node, 2);
+    equip_node(node, clients.size(), settings);
     auto& memory = (*node.mutable_node_resources()->mutable_devices(0)->mutable_attributes())["memory"];
     memory.set_int_(16384);
     memory.set_unit("MiB");
@@ -85,6 +89,7 @@ StatePtr Cluster::state() const {
 bool Cluster::call(std::string_view method, const google::protobuf::Message& request) {
     const std::shared_ptr<google::protobuf::Message> copy(request.New());
     copy->CopyFrom(request);
+    complete_request(*copy);
     const auto* descriptor =
         request.GetDescriptor()->file()->pool()->FindMethodByName(fmt::format("drover.cluster.{}", method));
     std::optional<Status> status;

@@ -4,7 +4,9 @@
 #include "server-lite/endpoints/health/job_problem_index.h"
 #include "server-lite/testing/server_fixture.h"
 #include "tests/sim/generated/client.h"
+#include "tests/sim/generated/gpu_checks.h"
 #include "tests/sim/generated/scenario.h"
+#include "tests/sim/generated/teams.h"
 
 namespace drover::server::sim::generated {
 
@@ -51,6 +53,7 @@ class Cluster {
     SimulatedRuntime world;
     Ledger ledger;
     std::deque<Client> clients;
+    GpuChecks gpu_checks{*this};
     std::unique_ptr<Servers> servers;
     Observer observer{*this};
 

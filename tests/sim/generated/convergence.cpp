@@ -13,7 +13,7 @@ namespace {
 // Returns true if a service waits for an operator, or has tasks that keep failing.
 bool needs_operator(const State& state, const model::Job& job) {
     if (!dependency_hold(state, job).empty() || version_kept_running(state, job)) return true;
-    const auto deployment = state.latest_deployment("default", job.id());
+    const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (deployment && deployment->job_version() == job.version() &&
         deployment->status() != model::kDeploymentSuccessful) {
         const auto& update = job.task_groups(0).update();
@@ -58,7 +58,8 @@ bool is_excused(const State& state, const model::Job& job) {
     if (job.stop()) return false;
     if (has_eval(state, job, model::kEvalStatusBlocked)) return true;
     if (!model::runs_to_completion(job.type())) return needs_operator(state, job);
-    return has_held_work(state.summary("default", job.id()).get()) || !dependency_hold(state, job).empty();
+    return has_held_work(state.summary(job.namespace_(), job.id()).get()) ||
+           !dependency_hold(state, job).empty();
 }
 
 // Returns what has not reached its final state yet, or an empty string.
@@ -129,16 +130,17 @@ void settle(Cluster& cluster, User& user, const std::string& invariant) {
 void check_counts(Cluster& cluster) {
     const auto state = cluster.state();
     std::map<std::string, int64_t> running;  // by job
-    int64_t total = 0;
+    std::map<std::string, int64_t> total;    // by namespace
     for (const auto& [id, attempt] : cluster.ledger.attempts) {
-        const auto job = attempt.runs() ? state->job("default", attempt.job_id) : nullptr;
+        const auto job = attempt.runs() ? state->job(namespace_of(attempt.job_id), attempt.job_id) : nullptr;
         if (job && job->create_index() == attempt.alloc->job().create_index()) ++running[attempt.job_id];
         const auto record = state->alloc(id);
-        if (attempt.runs() || (record && held_for_replacement(*record))) ++total;
+        if (attempt.runs() || (record && held_for_replacement(*record)))
+            ++total[namespace_of(attempt.job_id)];
     }
     bool all_well = true;
     for (const auto& job : all_jobs(cluster)) {
-        const auto summary = state->summary("default", job->id());
+        const auto summary = state->summary(job->namespace_(), job->id());
         int64_t shown = 0;
         for (const auto& [name, group] : summary->summary())
             shown += group.running() + group.starting() + group.unknown();
@@ -146,10 +148,16 @@ void check_counts(Cluster& cluster) {
         all_well = all_well && !is_excused(*state, *job) && !has_failed(cluster.ledger, *job) &&
                    (!is_run(*job) || summary->outcome() == "succeeded");
     }
-    cluster.ledger.check("counts match", state->quota_use_of("default").allocs == total, "the quota usage");
+    state->namespaces.each([&](std::string_view, const auto& ns) {
+        cluster.ledger.check("counts match", state->quota_use_of(ns->name()).allocs == total[ns->name()],
+                             "the quota usage");
+    });
     if (!all_well) return;
-    const auto health = cluster.servers->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems",
-                                                                              cluster::ListRequest());
+    cluster::ListRequest request;
+    complete_request(request);
+    request.mutable_query()->set_namespace_("*");
+    const auto health =
+        cluster.servers->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems", request);
     std::string problems;
     for (const auto& problem : health.value().list().problems())
         if (!problem.job_id().empty()) problems += problem.kind() + ": " + problem.description();
@@ -161,18 +169,18 @@ bool is_open_to_further_nodes(const model::Job& job) {
 }
 
 bool would_overlap(const State& state, const model::Job& job) {
-    const auto parent = state.job("default", job.parent_id());
+    const auto parent = state.job(job.namespace_(), job.parent_id());
     const auto is_active = [&](const JobPtr& other) {
         return other->id() != job.id() && !has_ended(state, *other);
     };
     return parent && parent->periodic().prohibit_overlap() &&
-           std::ranges::any_of(state.job_children("default", parent->id()), is_active);
+           std::ranges::any_of(state.job_children(parent->namespace_(), parent->id()), is_active);
 }
 
 // Checks that an evaluation starts a sysbatch job on each node without a result, and on no other.
 void check_further_nodes(Cluster& cluster, User& user, const model::Job& job) {
     const auto results_now = [&] {
-        return RunResults(*cluster.state(), job, cluster.state()->summary("default", job.id()).get());
+        return RunResults(*cluster.state(), job, cluster.state()->summary(job.namespace_(), job.id()).get());
     };
     const auto before = results_now();
     const bool overlapped = would_overlap(*cluster.state(), job);
@@ -200,7 +208,7 @@ void check_evaluations(Cluster& cluster, User& user) {
     const auto state = cluster.state();
     const auto jobs = all_jobs(cluster);
     for (const auto& job : jobs) {
-        const auto deployment = state->latest_deployment("default", job->id());
+        const auto deployment = state->latest_deployment(job->namespace_(), job->id());
         // Timers and failures without reschedule attempts lead to placements by design.
         if (has_eval(*state, *job, model::kEvalStatusPending) ||
             (deployment && deployment->status() == model::kDeploymentRunning) ||
@@ -229,7 +237,7 @@ constexpr int kSelfStopSecondsMax = 130;
 std::string allocation_of_purged_job(const State& state) {
     std::string found;
     state.allocs.each([&](std::string_view, const AllocPtr& record) {
-        const auto job = state.job("default", record->brief.job_id);
+        const auto job = state.job(record->brief.ns, record->brief.job_id);
         if (job && job->create_index() != record->job->create_index() && record->brief.terminal())
             found = record->brief.name;
     });

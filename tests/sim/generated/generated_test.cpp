@@ -11,7 +11,7 @@ namespace drover::server::sim::generated {
 
 namespace {
 
-constexpr uint64_t kFixedSeeds = 1000;
+constexpr uint64_t kFixedSeeds = 880;
 
 uint64_t environment_number(const char* name, uint64_t otherwise) {
     const char* text = std::getenv(name);

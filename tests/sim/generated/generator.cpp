@@ -124,6 +124,31 @@ const std::vector<std::vector<std::string_view>> kRoutineWork = {
     {"drain node deadline=0|300", "wait s=20|60", "undrain node"},
 };
 
+// In some seeds, teams compete for a few GPUs with these jobs.
+const std::vector<std::string> kTeams = {"red", "blue", "green"};
+const std::map<char, std::vector<std::string_view>> kTeamJobs = {
+    {'b',
+     {"count=10|16 runs=4|7|12 stagger=0|1 gpus=1 requeue|no-requeue",
+      "count=4|8 runs=4|7|12 stagger=0|1 gpus=1 requeue|no-requeue priority=30|70? limit=60?",
+      "count=3|6 runs=40|90 stagger=0 gpus=1 requeue|no-requeue gpu-share=5|8?",
+      "count=1|2 runs=7|30 gpus=1|2 priority=30|70? limit=60? no-requeue?",
+      "count=2|3 runs=12|40 gpus=1|2 gang=together priority=30|70? no-requeue?"}},
+    {'s',
+     {"count=1|2 gpus=1 priority=70? parallel=1?", "count=1|2|3 gpus=1 gpu-share=5|8?",
+      "count=1 gpus=2 priority=50|70|70", "count=1|2 gpus=2 priority=70",
+      "count=2 gpus=1 gang=together|individual priority=70?"}},
+    {'S', {"gpus=1 gpu-share=5?"}},
+    {'B', {"runs=4|30 gpus=1"}},
+};
+const std::vector<std::vector<std::string_view>> kTeamWork = {
+    {"purge job", "run job"},
+    {"stop job", "start job"},
+    {"edit job tasks"},
+    {"scale job count=1|2|3|5"},
+    {"stop-alloc|crash-task job pick=0|1"},
+    {"cordon node", "undrain node"},
+};
+
 class Generator {
  public:
     explicit Generator(uint64_t seed) : seed_(seed), random_(seed) {
@@ -141,6 +166,7 @@ class Generator {
             if (steps[0] == "break-node node") features_.push_back({"b", "reschedules=2"});
         }
         if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());
+        if (has_teams_) operations_.insert(operations_.end(), kTeamWork.begin(), kTeamWork.end());
         if (!crowded_) return;
         features_.push_back({"sbSB", "priority=20|50|80"});
         operations_.push_back({"stop job"});
@@ -153,6 +179,7 @@ class Generator {
         const auto fails_server = [](const auto& steps) { return steps[0] == "kill-leader"; };
         if (std::ranges::any_of(operations_, fails_server) && pick(4) == 0)
             scenario[0].settings["servers"] = "3";
+        if (has_teams_) add_teams(scenario);
         if (routine_ && pick(3) == 0) {
             types_["migration"] = 'b';
             scenario.push_back(choose("run job=migration runs=4"));
@@ -164,7 +191,7 @@ class Generator {
         }
         if (routine_) scenario.push_back(choose("wait s=25"));
         std::vector<Scenario> begun;
-        for (size_t left = 8 + pick(18); left > 0; --left) {
+        for (size_t left = has_teams_ ? 2 + pick(8) : 8 + pick(18); left > 0; --left) {
             if (pick(6) > 0)
                 scenario.push_back(choose(hurried_ ? "wait s=1|1|2|3|5|8|20" : "wait s=1|2|4|7|11|18|30|50"));
             const size_t which = pick(begun.size() + 1);
@@ -188,7 +215,48 @@ class Generator {
     }
 
     char pick_type() { return "bbbbsssSB"[pick(9)]; }
-    static std::string job_name(size_t job) { return {static_cast<char>('a' + job)}; }
+    std::string job_name(size_t job) const {
+        return (has_teams_ ? team_of_job_[job] + "_" : "") + static_cast<char>('a' + job);
+    }
+
+    // The guarantees add up to at most the cluster's GPUs.
+    void add_teams(Scenario& scenario) {
+        scenario[0].settings.merge(choose(nodes_ > 2 ? "cluster gpus=2" : "cluster gpus=2|4").settings);
+        scenario[0].settings.merge(choose("cluster people mixed? mps?").settings);
+        mixed_ = scenario[0].has("mixed") && nodes_ > 1;
+        const size_t teams = 2 + pick(3) / 2;
+        size_t left = nodes_ * static_cast<size_t>(scenario[0].number("gpus"));
+        const bool mostly_borrowed = pick(4) == 0;
+        for (size_t team = 0; team < teams; ++team) {
+            const size_t even = (left + teams - team - 1) / (teams - team);
+            const size_t usual = pick(3) > 0 ? even : pick(left + 1);
+            const size_t guarantee = mostly_borrowed ? std::min(usual, pick(2)) : usual;
+            left -= guarantee;
+            auto& step = scenario.emplace_back(choose("team isolated? min-run=8|30? name=" + kTeams[team]));
+            step.settings["guarantee"] = std::to_string(guarantee);
+            if (pick(4) == 0) step.settings["limit"] = std::to_string(guarantee + 1 + pick(3));
+        }
+        for (size_t job = 0; job < jobs_; ++job) team_of_job_.push_back(kTeams[pick(teams)]);
+    }
+
+    Step choose_team_job(const std::string& name) {
+        static const std::map<char, std::string> kTypes = {
+            {'b', "batch"}, {'s', "service"}, {'S', "system"}, {'B', "sysbatch"}};
+        const bool is_first = types_.empty();  // a sweep, which fills the cluster
+        const char other_type = pick(15) > 0 ? "bbbss"[pick(5)] : "SB"[pick(2)];
+        const char type = types_.try_emplace(name, is_first ? 'b' : other_type).first->second;
+        const auto& kinds = kTeamJobs.at(type);
+        auto step = choose(fmt::format("run job={} type={} by=ann|bob|eve {}", name, kTypes.at(type),
+                                       kinds[is_first ? 0 : pick(kinds.size())]));
+        if (mixed_ && std::islower(type)) step.settings.merge(choose("run model=simulated|older?").settings);
+        for (const auto& feature : features_)
+            if (feature.types.find(type) != std::string::npos && !step.has(std::string(feature.excludes)) &&
+                pick(8) == 0)
+                step.settings.merge(choose(std::string("run ").append(feature.settings)).settings);
+        // The first two are in the namespace `default`, and periodic sweeps would take long.
+        for (const char* setting : {"volume", "needs", "launch"}) step.settings.erase(setting);
+        return step;
+    }
 
     Step choose(std::string_view pattern) {
         std::string line;
@@ -203,6 +271,7 @@ class Generator {
     }
 
     Step choose_job(const std::string& name) {
+        if (has_teams_) return choose_team_job(name);
         static const std::map<char, std::string> kTypes = {{'b', "batch count=1|2|3|4 runs=4|12|30|90"},
                                                            {'s', "service count=1|2|3"},
                                                            {'S', "system"},
@@ -243,12 +312,15 @@ class Generator {
 
     const uint64_t seed_;
     std::mt19937_64 random_;
-    const size_t nodes_ = 1 + pick(3), jobs_ = 1 + pick(4);
+    const bool has_teams_ = seed_ % 6 == 3;
+    const size_t nodes_ = 1 + pick(3), jobs_ = (has_teams_ ? 3 : 1) + pick(4);
     const char usual_type_ = pick_type();
     const bool crowded_ = pick(3) == 0, hurried_ = pick(2) == 0;
     const bool routine_ = seed_ % 6 == 0;
     std::vector<JobFeature> features_;
     std::vector<std::vector<std::string_view>> operations_;
+    bool mixed_ = false;
+    std::vector<std::string> team_of_job_;
     std::map<std::string, char> types_;  // a job keeps its type
 };
 

@@ -96,7 +96,9 @@ class JobFile {
 
     // A task that runs for 0 seconds never exits by itself.
     void task(const std::string& name, const std::string& seconds, const std::string& lifecycle = "") {
-        add("task '" + name + "' {; driver = 'raw_exec'; kill_timeout = '15s';" + lifecycle);
+        // An isolated namespace refuses raw_exec.
+        const std::string driver = namespace_of(step_.text("job")) == "default" ? "raw_exec" : "exec";
+        add("task '" + name + "' {; driver = '" + driver + "'; kill_timeout = '15s';" + lifecycle);
         add("config { command = 'simulated' }");
         add("env {; RUNS = '" + seconds + "'");
         add("stops-in", "STOPS_IN = '%'");
@@ -107,7 +109,8 @@ class JobFile {
         add("}; resources {");
         add("memory", "memory = %");
         add("cores", "cores = %");
-        add("gpus", "device 'gpu' {; count = %");
+        const auto device = step_.has("model") ? "nvidia/gpu/" + step_.text("model") : "gpu";
+        add("gpus", "device '" + device + "' {; count = %");
         if (step_.has("gpus")) add("gpu-share", "memory = '% GiB'");
         add("gpus", "}");
         add("}");

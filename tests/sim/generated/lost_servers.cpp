@@ -9,7 +9,7 @@ namespace {
 
 // Returns true if the snapshot lacks the running allocation, but wants its tasks on its node.
 bool snapshot_wants(const State& saved, const AllocRecord& record) {
-    const auto job = saved.job("default", record.brief.job_id);
+    const auto job = saved.job(record.brief.ns, record.brief.job_id);
     if (!job || job->stop() || record.brief.terminal() || saved.alloc(record.brief.id) ||
         record.alloc->deployment_status().canary())
         return false;

@@ -23,7 +23,7 @@ int64_t plain_service_memory(const model::Job& job) {
 }
 
 void check_deployment(Ledger& ledger, const State& state, const model::Job& job) {
-    const auto deployment = state.latest_deployment("default", job.id());
+    const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (!deployment || deployment->status() != model::kDeploymentSuccessful ||
         job.type() != model::kJobTypeService || deployment->job_version() != job.version())
         return;
@@ -41,10 +41,11 @@ void check_deployment(Ledger& ledger, const State& state, const model::Job& job)
 
 void check_waiting_service(Ledger& ledger, const State& state, const model::Job& job) {
     if (job.type() != model::kJobTypeService || job.stop() ||
-        model::dependencies_status(state.summary("default", job.id()).get()) != model::kDependencyWaiting)
+        model::dependencies_status(state.summary(job.namespace_(), job.id()).get()) !=
+            model::kDependencyWaiting)
         return;
     const bool was_placed = std::ranges::any_of(
-        state.job_allocs("default", job.id()),
+        state.job_allocs(job.namespace_(), job.id()),
         [&](const AllocPtr& record) { return record->job->create_index() == job.create_index(); });
     ledger.check("a waiting job is not dead", was_placed || job.status() != model::kJobStatusDead, job.id());
 }
@@ -59,6 +60,7 @@ void check_predecessor(Ledger& ledger, const AllocRecord& placed, const AllocRec
 }  // namespace
 
 void Observer::observe() {
+    cluster_.gpu_checks.observe();
     const auto state = cluster_.servers->state();
     if (!state) return;
     for (const auto& [id, since] : forgotten_since_)
@@ -69,7 +71,8 @@ void Observer::observe() {
     if (!changed) return;
     observe_allocs(*state);
     const bool nodes_changed = !last_ || state->table(TableId::Nodes) != last_->table(TableId::Nodes);
-    std::erase_if(forgotten_since_, [&](const auto& one) { return !state->job("default", one.first); });
+    std::erase_if(forgotten_since_,
+                  [&](const auto& one) { return !state->job(namespace_of(one.first), one.first); });
     state->jobs.each([&](std::string_view key, const JobPtr& job) {
         cluster_.ledger.intents[job->id()];
         if (job->run_number() != 0) check_run_numbers(*job);
@@ -177,7 +180,8 @@ void Observer::check_priority(const State& state, const AllocRecord& placed) {
         const int64_t needed = plain_service_memory(*rival);
         if (rival->priority() <= placed.job->priority() || needed == 0 || needed > memory ||
             lacked_quota(needed) || !has_eval(*last_, *rival, model::kEvalStatusBlocked) ||
-            (shares_quota && std::ranges::any_of(state.job_evals("default", rival->id()), awaits_quota)))
+            (shares_quota &&
+             std::ranges::any_of(state.job_evals(rival->namespace_(), rival->id()), awaits_quota)))
             return;
         cluster_.ledger.check("freed capacity goes by priority",
                               !has_eval(state, *rival, model::kEvalStatusBlocked),
@@ -189,6 +193,7 @@ void Observer::observe_run(const State& state, const model::Job& job) {
     auto& ledger = cluster_.ledger;
     cluster::RunGetRequest request;
     request.set_job_id(job.id());
+    complete_request(request);
     const auto response = cluster_.servers->call_sync<cluster::RunGetResponse>("Runs.Get", request);
     if (!response || !response->has_run()) return;
     if (const auto now = cluster_.state(); now->index != state.index)

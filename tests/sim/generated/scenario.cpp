@@ -13,6 +13,11 @@ int64_t Step::number(const std::string& name, int64_t otherwise) const {
     return parse_int(text(name)).value_or(otherwise);
 }
 
+std::string namespace_of(std::string_view job_id) {
+    const size_t end = job_id.find('_');
+    return std::string(end == std::string_view::npos ? "default" : job_id.substr(0, end));
+}
+
 Scenario parse_scenario(std::string_view text) {
     Scenario scenario;
     for (const auto& line : split(text, '\n')) {

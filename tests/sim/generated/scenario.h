@@ -19,6 +19,9 @@ struct Step {
 };
 using Scenario = std::vector<Step>;  // the first step describes the cluster
 
+// Returns the team of a job, whose ID then has the form TEAM_NAME, or `default`.
+std::string namespace_of(std::string_view job_id);
+
 Scenario parse_scenario(std::string_view text);
 std::string format_step(const Step& step);
 std::string format_scenario(const Scenario& scenario);

@@ -54,7 +54,7 @@ model::Job edited(model::Job job, const Step& step) {
 
 // Lets a sysbatch run change its outcome, and start on the nodes that have no final result.
 void allow_further_nodes(const State& state, const model::Job& job, JobIntent& intent, uint64_t at) {
-    const RunResults results(state, job, state.summary("default", job.id()).get());
+    const RunResults results(state, job, state.summary(job.namespace_(), job.id()).get());
     for (const auto& group : job.task_groups()) {
         const int64_t known = results.size(job, group);
         intent.reopen.grant(at, known, INT64_MAX, group.name());
@@ -70,9 +70,10 @@ void allow_further_nodes(const State& state, const model::Job& job, JobIntent& i
 bool User::perform(const Step& step) {
     if (step.verb != "revive-servers" && !step.has("node"))
         for (int i = 0; i < 60 && !cluster_.servers->state(); ++i) cluster_.wait(1);
+    if (step.verb == "team") return add_team(cluster_, step);
     if (step.has("node")) return change_node(step);
     if (!step.has("job")) return change_servers(step);
-    const auto job = cluster_.state()->job("default", step.text("job"));
+    const auto job = cluster_.state()->job(namespace_of(step.text("job")), step.text("job"));
     if (!job && step.verb != "run") return false;
     if (const auto done = change_job(step, job)) return *done;
     if (const auto done = control_run(step, *job)) return *done;
@@ -84,7 +85,7 @@ bool User::perform(const Step& step) {
 void User::allow_update(const model::Job& before, const model::Job& after) {
     auto& intent = ledger_.intents[before.id()];
     const uint64_t at = next_index();
-    const auto& outcome = cluster_.state()->summary("default", before.id())->outcome();
+    const auto& outcome = cluster_.state()->summary(before.namespace_(), before.id())->outcome();
     const bool changes_tasks = release_of(before) != release_of(after),
                starts = before.stop() && !after.stop();
     const bool batch = model::runs_to_completion(before.type());
@@ -106,7 +107,7 @@ void User::allow_update(const model::Job& before, const model::Job& after) {
             for (auto* permits : {&intent.repeat, &intent.reopen, &intent.stop, &intent.discard})
                 permits->grant(at, std::min(count, group.count()), INT64_MAX, group.name());
         // After a failed update, any index can be the one that is scaled away.
-        if (const auto deployment = cluster_.state()->latest_deployment("default", before.id());
+        if (const auto deployment = cluster_.state()->latest_deployment(before.namespace_(), before.id());
             count < group.count() && deployment && deployment->status() == model::kDeploymentFailed)
             for (auto* permits : {&intent.stop, &intent.discard})
                 permits->grant(at, 0, INT64_MAX, group.name());
@@ -126,15 +127,17 @@ void User::release_unreachable(const std::function<bool(const Attempt&)>& matche
 
 bool User::submit(const model::Job& job) {
     auto& intent = ledger_.intents[job.id()];
-    if (const auto before = cluster_.state()->job("default", job.id())) {
+    if (const auto before = cluster_.state()->job(job.namespace_(), job.id())) {
         allow_update(*before, job);
     } else if (intent.concurrency_max > 0 ||
-               cluster_.state()->runs.count_in(Runs::ByJob, job_key("default", job.id())) > 0) {
+               cluster_.state()->runs.count_in(Runs::ByJob, job_key(job.namespace_(), job.id())) > 0) {
         for (auto* permits : {&intent.repeat, &intent.reopen, &intent.discard}) permits->grant(next_index());
         intent.held_since.clear();
     }
     cluster::JobRegisterRequest request;
     *request.mutable_job() = job;
+    request.mutable_write()->set_namespace_(namespace_of(job.id()));
+    request.mutable_write()->set_auth_token(secret_of(*cluster_.state(), job.submitter()));
     return cluster_.call("Job.Register", request);
 }
 
@@ -146,6 +149,8 @@ std::optional<bool> User::change_job(const Step& step, const JobPtr& job) {
         model::Job parsed;
         EXPECT_FALSE(jobspec::parse_job(source, parsed).has_errors()) << source.text;
         set_release(parsed, ++releases_, false);
+        parsed.set_namespace_(namespace_of(parsed.id()));
+        parsed.set_submitter(step.text("by"));
         if (job) intent.discard.grant(next_index());  // the earlier file may have had no sticky disk
         intent.launched_by_hand |= job != nullptr || intent.stop.granted_after(0);
         return submit(parsed);
@@ -164,7 +169,7 @@ std::optional<bool> User::change_job(const Step& step, const JobPtr& job) {
         return cluster_.call("Scaling.Scale", request);
     }
     if (step.verb == "revert") {
-        const auto earlier = cluster_.state()->job_version("default", job->id(), job->version() - 1);
+        const auto earlier = cluster_.state()->job_version(job->namespace_(), job->id(), job->version() - 1);
         if (!earlier) return false;
         auto started = *earlier;
         started.set_stop(false);
@@ -224,7 +229,7 @@ std::optional<bool> User::control_run(const Step& step, const model::Job& job) {
         });
     }
     if (!cluster_.call("Runs.Control", request)) return false;
-    for (const auto& record : cluster_.state()->job_allocs("default", job.id()))
+    for (const auto& record : cluster_.state()->job_allocs(job.namespace_(), job.id()))
         if (record->brief.stop_reason == model::STOP_REQUEUED)
             ledger_.attempt(*record->alloc, *record->job).repeat_allowed = true;
     if (step.verb == "hold")
@@ -241,7 +246,7 @@ std::optional<bool> User::control_run(const Step& step, const model::Job& job) {
 std::optional<bool> User::change_deployment(const Step& step, const model::Job& job) {
     if (step.verb != "promote" && step.verb != "set-healthy" && !step.verb.ends_with("-deployment"))
         return std::nullopt;
-    const auto deployment = cluster_.state()->latest_deployment("default", job.id());
+    const auto deployment = cluster_.state()->latest_deployment(job.namespace_(), job.id());
     const auto send = [&](std::string_view method, auto request) {
         if (deployment) request.set_deployment_id(deployment->id());
         return deployment && cluster_.call(method, request);
@@ -254,7 +259,7 @@ std::optional<bool> User::change_deployment(const Step& step, const model::Job& 
     }
     if (step.verb == "set-healthy") {
         cluster::DeploymentAllocHealthRequest request;
-        for (const auto& record : cluster_.state()->job_allocs("default", job.id()))
+        for (const auto& record : cluster_.state()->job_allocs(job.namespace_(), job.id()))
             if (deployment && record->brief.deployment_id == deployment->id() && !record->brief.terminal())
                 request.add_healthy(std::string(record->brief.id));
         return send("Deployment.SetAllocHealth", request);
@@ -387,16 +392,16 @@ bool User::restore() {
     const auto before = cluster_.state();
     const uint64_t at = next_index();
     for (auto& [id, intent] : ledger_.intents) {
-        const auto saved = snapshot_->job("default", id), current = before->job("default", id);
+        const auto saved = snapshot_->job(namespace_of(id), id), current = before->job(namespace_of(id), id);
         intent.held_since.clear();
         intent.launched_by_hand = true;
         const bool edited = !saved || intent.stop.granted_after(snapshot_->index) ||
                             intent.reopen.granted_after(snapshot_->index);
         if (!saved || intent.repeat.granted_after(snapshot_->index)) intent.repeat.grant(at);
-        const auto record = latest_run_record(*before, "default", id);
+        const auto record = latest_run_record(*before, namespace_of(id), id);
         if (edited || (record && record->status() == "skipped"))
             intent.reopen.grant(at);  // its dependency is decided again
-        const auto deployment = snapshot_->latest_deployment("default", id);
+        const auto deployment = snapshot_->latest_deployment(namespace_of(id), id);
         const bool redeploys =
             deployment && model::deployment_active(deployment->status()) && deployment->job_version() > 0;
         if (!edited && !redeploys && (!current || current->job_modify_index() == saved->job_modify_index()))
