@@ -56,6 +56,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation http
     broker/batch_queue_test.cpp
     broker/eval_broker_test.cpp
     broker/plan_throttle_test.cpp
+    broker/queue_guarantee_test.cpp
     broker/queue_quota_test.cpp
     fsm/fsm_test.cpp
     fsm/ledger_test.cpp

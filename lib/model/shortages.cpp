@@ -9,6 +9,7 @@
 namespace drover::model {
 namespace {
 
+constexpr std::string_view kQueueTurn = "turn in the queue";
 constexpr std::string_view kGangPrefix = "gang ";
 constexpr std::string_view kDriverPrefix = "driver ";
 constexpr std::string_view kUnhealthyDriver = "unhealthy";
@@ -21,12 +22,20 @@ ShortageKind shortage_kind(const Shortage& shortage) {
     const std::string_view what = shortage.what();
     if (what == kRestoreShortage) return ShortageKind::Restore;
     if (what == kReservedShortage) return ShortageKind::Reserved;
+    if (what == kQueueTurn) return ShortageKind::QueueTurn;
     if (what.starts_with(kGangPrefix)) return ShortageKind::Gang;
     if (what.starts_with("${")) return ShortageKind::Constraint;
     const auto is_unhealthy = [](const std::string& found) { return found.starts_with(kUnhealthyDriver); };
     if (what.starts_with(kDriverPrefix) && std::ranges::any_of(shortage.found(), is_unhealthy))
         return ShortageKind::UnhealthyDriver;
     return ShortageKind::Other;
+}
+
+Shortage queue_turn_shortage() {
+    Shortage shortage;
+    shortage.set_what(std::string(kQueueTurn));
+    shortage.add_found("other waiting jobs are offered the free capacity first");
+    return shortage;
 }
 
 std::string gang_shortage(std::string_view gang) {

@@ -33,7 +33,8 @@ void Redactor::redact_nodes(model::Evaluation& eval) const {
     if (eval.failed_tg_allocs().empty() || can_read_nodes()) return;
     const auto about_nodes = [](const auto& shortage) {
         const auto kind = model::shortage_kind(shortage);
-        return kind != model::ShortageKind::Gang && kind != model::ShortageKind::Reserved;
+        return kind != model::ShortageKind::Gang && kind != model::ShortageKind::Reserved &&
+               kind != model::ShortageKind::QueueTurn;
     };
     for (auto& [group, metric] : *eval.mutable_failed_tg_allocs()) {
         auto& shortages = *metric.mutable_shortages();

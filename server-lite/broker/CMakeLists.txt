@@ -4,6 +4,7 @@ drover_server_module(
     batch_queue.cpp
     blocked_evals.cpp
     client_updates.cpp
+    covered_jobs.cpp
     eval_broker.cpp
     fair_share.cpp
     forecast_changes.cpp

@@ -9,8 +9,8 @@
 #include "server-lite/broker/forecast_changes.h"
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/quota/preempt.h"
-#include "server-lite/scheduler/quota/quota_guarantee.h"
 #include "server-lite/scheduler/quota/quota_headroom.h"
+#include "server-lite/state/accounting.h"
 
 namespace drover::server {
 namespace {
@@ -20,6 +20,10 @@ constexpr int kLaneReservationsMax = 2, kAgedLaneReservationsMax = 8, kReservati
 constexpr int64_t kForecastLifetimeNs = 10 * kMinute;
 // Any number of jobs can have a forecast without a reservation, so a review renews only the oldest.
 constexpr size_t kUnreservedPerReviewMax = 16;
+// A claim can succeed although nothing was freed: a minimum run time ends, or other work starts to borrow.
+constexpr int64_t kClaimIntervalNs = kMinute;
+// Covered jobs that fit nowhere must not take all turns while capacity is freed again and again.
+constexpr int kFailedClaimsMax = 16;
 
 // Returns the time at which the job's age level next rises.
 int64_t next_ageing_of(const BatchQueue::Entry& entry) {
@@ -31,12 +35,44 @@ JobId queued_job_id(const model::Evaluation& eval) {
     return {eval.namespace_(), eval.job_id()};
 }
 
+bool is_service(const model::Evaluation& eval) {
+    return eval.type() == model::kJobTypeService;
+}
+
+bool is_postponed(const model::Evaluation& eval) {
+    return std::ranges::any_of(eval.failed_tg_allocs(), [](const auto& group) {
+        return std::ranges::count(group.second.shortages(), model::ShortageKind::QueueTurn,
+                                  model::shortage_kind) > 0;
+    });
+}
+
+// Returns true if a replica has ended or must move, and its replacement is not placed.
+bool lacks_replacement(const AllocRecord& replica, const model::Evaluation& eval) {
+    const auto& alloc = *replica.alloc;
+    const bool is_wanted = replica.brief.stop_reason != model::STOP_NOT_NEEDED &&
+                           (eval.failed_tg_allocs().empty() || eval.failed_tg_allocs().contains(alloc.task_group()));
+    return is_wanted && alloc.next_allocation().empty() &&
+           (replica.brief.terminal() || alloc.desired_transition().migrate());
+}
+
+// Returns the job's priority, raised for a replica's replacement so that it precedes all batch work that could
+// not preempt it at once.
+int64_t queue_priority(const model::Evaluation& eval, const model::Job& job, const State& state) {
+    // The job's priority caps the evaluation's, which admission policies do not see.
+    const int64_t priority = std::min<int64_t>(eval.priority(), job.priority());
+    const auto waits = [&](const AllocPtr& replica) { return lacks_replacement(*replica, eval); };
+    if (!is_service(eval) || std::ranges::none_of(state.job_allocs(job.namespace_(), job.id()), waits))
+        return priority;
+    return priority + (may_preempt(state.config(), model::kJobTypeBatch) ? kPreemptionDelta - 1 : INT32_MAX);
+}
+
 std::vector<Amounts> minimum_needs(const model::Evaluation& eval, const model::Job& job, const State& state) {
     // Report no minimum needs for a job that can also gain capacity by preemption or by replacing its own
     // allocations. Any freed capacity then triggers a retry.
     if (may_preempt(state.config(), job.type()) ||
         (job.version() > 0 && state.job_of_live_alloc(job.namespace_(), job.id())))
         return {};
+    if (job.version() > 0 && is_service(eval)) return {};  // it may wait to place an earlier version
     std::vector<Amounts> out;
     for (const auto& [name, metric] : eval.failed_tg_allocs()) {
         const auto* group = model::find_group(job, name);
@@ -52,14 +88,10 @@ std::vector<Amounts> minimum_needs(const model::Evaluation& eval, const model::J
 
 }  // namespace
 
-bool BatchQueue::takes(const model::Evaluation& eval) {
-    return eval.type() == model::kJobTypeBatch && eval.triggered_by() != model::kTriggerMaxPlans;
-}
-
-bool BatchQueue::binds_service(const model::Evaluation& eval, const State& state) {
-    if (eval.type() != model::kJobTypeService) return false;
-    const auto ns = state.namespaces.get(eval.namespace_());
-    const auto job = ns && ns->runs().queue_gpu_services() ? state.job(ns->name(), eval.job_id()) : nullptr;
+bool BatchQueue::takes(const model::Evaluation& eval, const State& state) {
+    if (eval.triggered_by() == model::kTriggerMaxPlans) return false;
+    if (!is_service(eval)) return eval.type() == model::kJobTypeBatch;
+    const auto job = state.job(eval.namespace_(), eval.job_id());
     return job && std::ranges::any_of(job->task_groups(),
                                       [&](const auto& group) { return gpus_needed(state, *job, group) > 0; });
 }
@@ -73,7 +105,8 @@ BatchQueue::Entry BatchQueue::entry_for(EvalPtr eval, const State& state) const 
             std::max(since, record->brief.terminal() ? record->brief.modify_time : record->brief.create_time);
     const uint64_t submitted = job ? job->job_modify_index() : eval->job_modify_index();
     Entry entry{std::move(eval), submitted, since, fair_share_ ? age_level(now_ - since) : 0};
-    if (job) entry.job_priority = job->priority();
+    entry.priority = job ? queue_priority(*entry.eval, *job, state) : entry.eval->priority();
+    if (job && fair_share_) entry.person_rank = people_.rank_of(state, *job);
     return entry;
 }
 
@@ -82,8 +115,7 @@ BatchQueue::Rank BatchQueue::rank_of(const Entry& entry) const {
     const auto found = shares_.find(eval.namespace_());
     const ShareRank share = found == shares_.end() ? ShareRank() : found->second;
     const int level = entry.age_level + (share.light ? kAgeLevelMax : 0);
-    return {-std::min<int64_t>(eval.priority(), entry.job_priority), -level, share.rank, entry.submitted,
-            queued_job_id(eval)};
+    return {-entry.priority, -level, share.rank, entry.person_rank, entry.submitted, queued_job_id(eval)};
 }
 
 BatchQueue::Waiting* BatchQueue::find(const JobId& job) {
@@ -106,15 +138,17 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     Waiting waiting;
     waiting.job = state.job(id.first, id.second);
     waiting.quota_alone = waits_for_quota_alone(*eval);
+    waiting.postponed = is_postponed(*eval);
     if (waiting.job) {
         waiting.needs = minimum_needs(*eval, *waiting.job, state);
         waiting.time_limit = time_limit_of(*waiting.job);
-        waiting.guaranteed = QuotaHeadroom(state, *waiting.job).has_guarantee();
+        waiting.request = CoveredJobs::request_of(*waiting.job, *eval);
     }
     const std::lock_guard lock(mutex_);
     static_cast<Entry&>(waiting) = entry_for(eval, state);
     waiting.exceeds_quota = waiting.quota_alone && waiting.job && exceeds_quota_alone(state, *waiting.job);
     const bool had_turn = has_turn(eval->id());
+    failed_claims_ += had_turn && current_->claims && current_->waiting.since == waiting.since;
     EvalPtr other = ranks_.contains(id) ? find(id)->eval : nullptr;
     if (other && other->id() == eval->id()) other = nullptr;
     if (other && waits_since(*other) > waits_since(*eval)) {
@@ -130,7 +164,9 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     }
     drop(id);
     if (had_turn) end_turn();
-    waiting.lane = lanes_.try_emplace({id.first, waiting.job ? waiting.job->node_pool() : ""}, lanes_.size())
+    if (waiting.job) people_.add(*waiting.job);
+    waiting.claim_again_at = now_ + kClaimIntervalNs;
+    waiting.lane = lanes_.try_emplace({id.first, waiting.job ? waiting.job->node_pool() : "", eval->type()}, lanes_.size())
                        .first->second;
     next_ageing_ = std::min(next_ageing_, next_ageing_of(waiting));
     needs_scan_ = true;
@@ -140,6 +176,8 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
         replace_forecast(queued, attempt.forecast);
         queued.basis = forecast_basis(*attempt.forecast, state);
     }
+    if (queued.reserves() && queued.forecast->start() > now_)
+        queued.claim_again_at = std::min(queued.claim_again_at, queued.forecast->start());
     // Skip the events of this call: the job's own reservation never held it back.
     queued.checked = up_to_date ? freed_.epoch() : attempt.epoch;
     return other;
@@ -227,15 +265,23 @@ void BatchQueue::set_forecast(model::Forecast forecast) {
 
 model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eval, const State& state) {
     model::QueueContext context;
-    const bool batch = eval.type() == model::kJobTypeBatch;
-    if (reserving_.empty() || (!batch && !binds_service(eval, state))) return context;
+    if (reserving_.empty() || !takes(eval, state)) return context;
+    const auto ns = state.namespaces.get(eval.namespace_());
+    const bool respects_batch = !is_service(eval) || (ns && ns->runs().queue_gpu_services());
+    // No reservation may hold up the replacements and updates of a service that runs.
+    if (!respects_batch && state.job_of_live_alloc(eval.namespace_(), eval.job_id())) return context;
     Entry entry = has_turn(eval.id()) ? Entry(current_->waiting)
                                       : entry_for(std::make_shared<model::Evaluation>(eval), state);
-    if (!batch) entry.age_level = 0;  // a service that has run for long has not waited
+    if (is_service(eval) && !has_turn(eval.id())) entry.age_level = 0;  // running for long is not waiting
     const Rank rank = rank_of(entry);
-    for (const auto& id : reserving_)
-        if (const auto& other = *find(id); id != rank.job && rank_of(other) < rank)
-            *context.add_reservations() = *other.forecast;
+    for (const auto& id : reserving_) {
+        const auto& other = *find(id);
+        if (id == rank.job || !(respects_batch || is_service(*other.eval))) continue;
+        // Whatever its rank, a covered job would evict the borrowers that it finds there.
+        const bool would_evict = other.forecast->reclaims() &&
+                                 other.forecast->quota() != quota_name_of(state, eval.namespace_());
+        if (would_evict || rank_of(other) < rank) *context.add_reservations() = *other.forecast;
+    }
     return context;
 }
 
@@ -252,25 +298,38 @@ std::vector<std::shared_ptr<const model::Forecast>> BatchQueue::reservations() {
 }
 
 model::QueueContext BatchQueue::context_for(const model::Evaluation& eval, const State& state, int64_t now) {
-    if (eval.type() != model::kJobTypeBatch)
-        return binds_service(eval, state) ? dry_run_context(eval, state) : model::QueueContext();
+    if (eval.type() != model::kJobTypeBatch && !takes(eval, state)) return {};
     const std::lock_guard lock(mutex_);
     now_ = now;
     attempts_[queued_job_id(eval)] = {freed_.epoch()};
     auto context = reservations_before(eval, state);
-    if (has_turn(eval.id()) && current_->wants_forecast) {
-        context.set_wants_forecast(true);
-        context.set_waiting_since(current_->waiting.since);
-        if (const auto& previous = current_->waiting.forecast) *context.mutable_previous() = *previous;
-    }
+    context.set_only_covered(must_wait_for_claims(eval, state));
+    if (!has_turn(eval.id())) return context;
+    context.set_waiting_since(current_->waiting.since);
+    context.set_allocations_max(current_->allocations_max);
+    context.set_wants_forecast(current_->wants_forecast);
+    if (const auto& previous = current_->waiting.forecast; previous && current_->wants_forecast)
+        *context.mutable_previous() = *previous;
     return context;
 }
 
-// Sorts the queue again if namespaces have changed places or a job has aged.
+// Returns true if the evaluation must not borrow, because other jobs may have a better right to the capacity.
+bool BatchQueue::must_wait_for_claims(const model::Evaluation& eval, const State& state) {
+    const bool own_turn = has_turn(eval.id());
+    if (current_ && current_->claims) return !own_turn || !queue_.empty();
+    // A job lets others go first only once, or it might never start while capacity is freed all the time.
+    if (state.quotas.empty() || (own_turn && current_->waiting.postponed)) return false;
+    return std::ranges::any_of(queue_, [&, id = queued_job_id(eval)](const auto& other) {
+        return has_unchecked_claim(other.second, state) && other.first.job != id;
+    });
+}
+
+// Sorts the queue again if namespaces or people have changed places, or a job has aged.
 void BatchQueue::reorder(const State& state) {
     const bool fair_share = uses_fair_share(state);
     auto shares = fair_share ? fair_share_ranks(state, now_) : ShareRanks();
-    if (fair_share == fair_share_ && shares == shares_ && now_ < next_ageing_) return;
+    const bool people_moved = people_.update(state);
+    if (fair_share == fair_share_ && shares == shares_ && !people_moved && now_ < next_ageing_) return;
     fair_share_ = fair_share;
     shares_ = std::move(shares);
     next_ageing_ = INT64_MAX;
@@ -279,6 +338,7 @@ void BatchQueue::reorder(const State& state) {
         auto item = unsorted.extract(unsorted.begin());
         auto& waiting = item.mapped();
         waiting.age_level = fair_share_ ? age_level(now_ - waiting.since) : 0;
+        waiting.person_rank = fair_share_ && waiting.job ? people_.rank_of(state, *waiting.job) : 0;
         if (fair_share_) next_ageing_ = std::min(next_ageing_, next_ageing_of(waiting));
         if (const Rank rank = rank_of(waiting); rank != item.key()) {
             item.key() = ranks_.at(rank.job) = rank;
@@ -294,17 +354,24 @@ bool BatchQueue::is_outdated(const Waiting& waiting, const State& state) const {
            waiting.basis != forecast_basis(*waiting.forecast, state);
 }
 
+bool BatchQueue::is_covered(const Waiting& waiting, const State& state) {
+    return waiting.job && !state.quotas.empty() &&
+           covered_.contains(state, waiting.request, *waiting.job, *waiting.eval);
+}
+
 bool BatchQueue::might_fit(const Waiting& waiting, std::vector<FreedCapacity::Node>& freed,
-                           const State& state) const {
+                           const State& state) {
     if (waiting.checked == freed_.epoch()) return false;
     if (freed_.anywhere_since(waiting.checked)) return true;
     const auto& eval = *waiting.eval;
     if (freed_.in_quota_since(eval.quota_limit_reached(), waiting.checked)) return true;
     if (waiting.quota_alone) return false;
-    if (waiting.guaranteed && may_reclaim(state, *waiting.job)) return true;
+    if (is_covered(waiting, state)) return true;
     return std::ranges::any_of(freed, [&](FreedCapacity::Node& node) {
         const auto fits = [&](const Amounts& need) {
-            return node.might_fit(need, {now_, waiting.time_limit}, state);
+            // Services ignore most reservations.
+            return is_service(eval) ? node.free.covers(need)
+                                    : node.might_fit(need, {now_, waiting.time_limit}, state);
         };
         return waiting.checked < node.epoch &&
                (waiting.needs.empty() || std::ranges::any_of(waiting.needs, fits)) &&
@@ -312,16 +379,66 @@ bool BatchQueue::might_fit(const Waiting& waiting, std::vector<FreedCapacity::No
     });
 }
 
-EvalPtr BatchQueue::begin_turn(Waiting& waiting, bool wants_forecast) {
+// Returns true for a covered job that has not been offered the capacity that was freed last.
+bool BatchQueue::has_unchecked_claim(const Waiting& waiting, const State& state) {
+    std::vector<FreedCapacity::Node> none;  // a claim does not depend on where capacity was freed
+    return waiting.checked != freed_.epoch() && !waiting.never_fits() && is_covered(waiting, state) &&
+           might_fit(waiting, none, state);
+}
+
+BatchQueue::Waiting* BatchQueue::next_claimant(const State& state) {
+    if (state.quotas.empty()) return nullptr;
+    for (auto& [rank, waiting] : queue_) {
+        const bool is_due = waiting.claim_again_at <= now_ && !waiting.never_fits();
+        if (has_unchecked_claim(waiting, state) || (is_due && is_covered(waiting, state))) return &waiting;
+    }
+    return nullptr;
+}
+
+// Returns how many allocations the job may place before the next of its teammates holds fewer GPUs, or 0 for
+// no limit. Without it, an array would take all GPUs that are freed together.
+int64_t BatchQueue::allocations_before_teammate(const Waiting& waiting, const State& state) {
+    if (!fair_share_ || !waiting.job || !people_.has_rivals(*waiting.job)) return 0;
+    const auto& job = *waiting.job;
+    double gpus = 0;
+    for (const auto& group : job.task_groups()) gpus = std::max(gpus, gpus_needed(state, job, group));
+    if (gpus == 0) return 0;
+    const Rank own = rank_of(waiting);
+    const auto ties = [&](const Rank& other) {
+        return other.negated_priority == own.negated_priority &&
+               other.negated_age_level == own.negated_age_level && other.share == own.share;
+    };
+    auto freed = freed_.nodes(state);
+    for (auto it = queue_.upper_bound(own); it != queue_.end() && ties(it->first); ++it) {
+        const auto& other = it->second;
+        const bool is_teammate = other.job && other.job->namespace_() == job.namespace_() &&
+                                 other.job->submitter() != job.submitter();
+        if (!is_teammate || !(other.postponed || might_fit(other, freed, state))) continue;
+        const int64_t lead = milligpus_held_by(state, job.namespace_(), other.job->submitter()) -
+                             milligpus_held_by(state, job.namespace_(), job.submitter());
+        return std::max<int64_t>(1, std::llround(static_cast<double>(lead) / kMilliPerUnit / gpus));
+    }
+    return 0;
+}
+
+EvalPtr BatchQueue::begin_turn(Waiting& waiting, bool wants_forecast, const State& state) {
     auto eval = waiting.eval;
-    current_ = Turn{std::move(waiting), wants_forecast};
+    const int64_t allocations_max = allocations_before_teammate(waiting, state);
+    current_ = Turn{std::move(waiting), wants_forecast, false, allocations_max};
     ++turns_;
     queue_.erase(ranks_.extract(queued_job_id(*eval)).mapped());
     return eval;
 }
 
-// Gives a turn to the first job that might fit, or that is entitled to a reservation and has no forecast.
+// Gives a turn to the first covered job that might fit. Failing that, gives it to the first job that might fit,
+// or that is entitled to a reservation and has no forecast.
 EvalPtr BatchQueue::scan(const State& state) {
+    if (auto* claimant = failed_claims_ < kFailedClaimsMax ? next_claimant(state) : nullptr) {
+        auto eval = begin_turn(*claimant, false, state);
+        current_->claims = true;
+        return eval;
+    }
+    failed_claims_ = 0;
     auto freed = freed_.nodes(state);
     std::vector<int> in_lane(lanes_.size());
     Reservations ahead;
@@ -339,7 +456,8 @@ EvalPtr BatchQueue::scan(const State& state) {
             std::ranges::for_each(ahead, note);
         }
         const bool lacks_forecast = entitled && !waiting.forecast;
-        if (lacks_forecast || might_fit(waiting, freed, state)) return begin_turn(waiting, lacks_forecast);
+        if (lacks_forecast || waiting.postponed || might_fit(waiting, freed, state))
+            return begin_turn(waiting, lacks_forecast, state);
         waiting.checked = freed_.epoch();
         if (!waiting.reserves()) continue;
         ++in_lane[waiting.lane];
@@ -356,18 +474,18 @@ EvalPtr BatchQueue::refresh(const State& state) {
     while (!outdated_.empty()) {
         auto* waiting = find(outdated_.back());
         outdated_.pop_back();
-        if (waiting && waiting->forecast && is_outdated(*waiting, state)) return begin_turn(*waiting, true);
+        if (waiting && waiting->forecast && is_outdated(*waiting, state)) return begin_turn(*waiting, true, state);
     }
     return nullptr;
 }
 
 bool BatchQueue::holds_back(const EvalPtr& arrival) {
     const auto& trigger = arrival->triggered_by();
-    if (!takes(*arrival) || (trigger != model::kTriggerJobRegister && trigger != model::kTriggerPeriodicJob &&
+    if (arrival->type() != model::kJobTypeBatch || (trigger != model::kTriggerJobRegister && trigger != model::kTriggerPeriodicJob &&
                              trigger != model::kTriggerArrayProgress))
         return false;
     const std::lock_guard lock(mutex_);
-    if (!current_ || arrival->priority() > current_->waiting.eval->priority()) return false;
+    if (!current_ || (!current_->claims && arrival->priority() > current_->waiting.priority)) return false;
     arrivals_.push_back(arrival);
     return true;
 }
@@ -379,6 +497,12 @@ std::vector<EvalPtr> BatchQueue::next(const State& state, int64_t now) {
     if (current_ || state.index < index_) return {};
     now_ = now;
     const bool review = outdated_.empty() && std::abs(now - reviewed_at_) >= kReviewIntervalNs;
+    if (review) {
+        people_.clear();  // some may no longer wait
+        for (const auto& [rank, waiting] : queue_)
+            if (waiting.job) people_.add(*waiting.job);
+        needs_scan_ = needs_scan_ || next_claimant(state);
+    }
     if (queue_.empty()) {
         lanes_.clear();
     } else if (needs_scan_ || review) {
@@ -447,12 +571,14 @@ std::vector<BatchQueue::Entry> BatchQueue::entries(const State& state, const Eva
 
 void BatchQueue::set_queue_position(model::Evaluation& eval,
                                     const std::function<bool(const std::string&)>& counts) {
-    if (eval.status() != model::kEvalStatusBlocked || !takes(eval)) return;
+    if (eval.status() != model::kEvalStatusBlocked || eval.triggered_by() == model::kTriggerMaxPlans) return;
     const JobId id = queued_job_id(eval);
     const std::lock_guard lock(mutex_);
-    const Entry unknown{std::make_shared<model::Evaluation>(eval), eval.job_modify_index()};
+    const Entry unknown{.eval = std::make_shared<model::Evaluation>(eval),
+                        .submitted = eval.job_modify_index(),
+                        .priority = eval.priority()};
     const Entry* own = find(id);
-    if (own && own->never_fits()) return;
+    if (own ? own->never_fits() : eval.type() != model::kJobTypeBatch) return;
     const Rank rank = rank_of(own ? *own : unknown);
     int64_t place = 1, length = 1;
     const auto count_in = [&](const Rank& other, const Entry& entry) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Queues batch jobs that wait for capacity (docs/jobs/batch-queue.md). When capacity is freed, the first job
-// that might fit gets a turn with the scheduler, one job at a time, so most waiting jobs cost one comparison.
+// Queues the batch jobs and GPU services that wait for capacity (docs/jobs/batch-queue.md). When capacity is
+// freed, the first job that might fit gets a turn with the scheduler, one job at a time, so most waiting jobs
+// cost one comparison. Jobs that a guarantee covers get their turns before all others, because they would
+// evict a borrower that took the capacity.
 // The first jobs also get turns in which the scheduler forecasts their start. The queue keeps these forecasts
 // as reservations, and sends them along with every later job's evaluation, whichever server schedules it.
 // Thread-safe, and can be rebuilt from the state. Times are Unix ns.
@@ -12,6 +14,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "server-lite/broker/covered_jobs.h"
 #include "server-lite/broker/fair_share.h"
 #include "server-lite/broker/freed_capacity.h"
 
@@ -23,11 +26,7 @@ class BatchQueue {
     static constexpr int64_t kReviewIntervalNs = 2 * kSecond;
 
     // Whether this blocked evaluation belongs in this queue rather than in BlockedEvals.
-    static bool takes(const model::Evaluation& eval);
-
-    // Whether the evaluation is of a service job that its namespace makes respect reservations. Such an
-    // evaluation waits in BlockedEvals, and reserves nothing.
-    static bool binds_service(const model::Evaluation& eval, const State& state);
+    static bool takes(const model::Evaluation& eval, const State& state);
 
     void clear();
     // Adds a blocked evaluation to the queue. If that evaluation was being scheduled, the next job may now
@@ -42,9 +41,9 @@ class BatchQueue {
     void quota_freed(const std::string& quota, uint64_t index);
     void capacity_freed_anywhere(uint64_t index);
 
-    // Delays a newly submitted job's evaluation while a queued job of equal or higher priority is being
-    // scheduled, so that the new job cannot take the freed capacity first. Returns true if the evaluation was
-    // delayed; next() returns it later.
+    // Delays a newly submitted batch job's evaluation while a queued job that precedes it is being scheduled,
+    // so that the new job cannot take the freed capacity first. Returns true if the evaluation was delayed;
+    // next() returns it later.
     bool holds_back(const EvalPtr& arrival);
     // Returns the evaluations to schedule now.
     std::vector<EvalPtr> next(const State& state, int64_t now);
@@ -75,7 +74,8 @@ class BatchQueue {
         int age_level = 0;           // see fair_share.h
         bool exceeds_quota = false;  // even if nothing else used it
         std::shared_ptr<const model::Forecast> forecast = nullptr;
-        int64_t job_priority = INT64_MAX;  // caps the evaluation's, which admission policies do not see
+        int64_t priority = 0;  // in the queue; see queue_priority()
+        int person_rank = 0;   // see PersonRanks
 
         bool reserves() const { return forecast && forecast->outcome() == model::Forecast::FITS; }
         bool never_fits() const {
@@ -90,6 +90,7 @@ class BatchQueue {
         int64_t negated_priority;
         int negated_age_level;
         int share;
+        int person;
         uint64_t submitted;
         JobId job;
         auto operator<=>(const Rank&) const = default;
@@ -101,13 +102,17 @@ class BatchQueue {
         std::vector<Amounts> needs;
         int64_t time_limit = 0;
         bool quota_alone = false;  // it waits only for its quota
-        bool guaranteed = false;   // its quota has a guarantee
-        size_t lane = 0;           // identifies its namespace and node pool
+        bool postponed = false;    // it fitted in its last attempt, but had to let other jobs go first
+        uint64_t request = 0;      // see CoveredJobs
+        int64_t claim_again_at = 0;  // whether or not capacity is freed
+        size_t lane = 0;           // identifies its namespace, node pool and job type
         uint64_t basis = 0;        // a digest of the state that the forecast depends on
     };
     struct Turn {
         Waiting waiting;
         bool wants_forecast = false;
+        bool claims = false;          // it has the turn because a guarantee covers it
+        int64_t allocations_max = 0;  // 0: no limit
     };
 
     // What is known of a scheduler run until its blocked evaluation arrives.
@@ -129,8 +134,13 @@ class BatchQueue {
     void replace_forecast(Waiting& waiting, std::shared_ptr<const model::Forecast> forecast);
     void reopen(const model::Forecast& reservation);
     bool is_outdated(const Waiting& waiting, const State& state) const;
-    bool might_fit(const Waiting& waiting, std::vector<FreedCapacity::Node>& freed, const State& state) const;
-    EvalPtr begin_turn(Waiting& waiting, bool wants_forecast);
+    bool is_covered(const Waiting& waiting, const State& state);
+    bool might_fit(const Waiting& waiting, std::vector<FreedCapacity::Node>& freed, const State& state);
+    bool has_unchecked_claim(const Waiting& waiting, const State& state);
+    bool must_wait_for_claims(const model::Evaluation& eval, const State& state);
+    Waiting* next_claimant(const State& state);
+    int64_t allocations_before_teammate(const Waiting& waiting, const State& state);
+    EvalPtr begin_turn(Waiting& waiting, bool wants_forecast, const State& state);
     EvalPtr scan(const State& state);
     EvalPtr refresh(const State& state);
 
@@ -140,8 +150,11 @@ class BatchQueue {
     std::map<JobId, Attempt> attempts_;
     std::set<JobId> reserving_;
     std::vector<JobId> outdated_;  // jobs whose forecasts are due for renewal; the last is next
-    std::map<std::pair<std::string, std::string>, size_t> lanes_;
+    std::map<std::tuple<std::string, std::string, std::string>, size_t> lanes_;
     ShareRanks shares_;
+    PersonRanks people_;
+    CoveredJobs covered_;
+    int failed_claims_ = 0;  // since a job last had its turn by rank
     bool fair_share_ = true;
     int64_t now_ = 0, next_ageing_ = INT64_MAX, reviewed_at_ = 0;
     FreedCapacity freed_;

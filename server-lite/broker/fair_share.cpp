@@ -45,4 +45,39 @@ ShareRanks fair_share_ranks(const State& state, int64_t now) {
     return ranks;
 }
 
+void PersonRanks::add(const model::Job& waiting) {
+    if (!waiting.submitter().empty()) people_[waiting.namespace_()].try_emplace(waiting.submitter());
+}
+
+bool PersonRanks::update(const State& state) {
+    std::map<std::string, People> ranked;
+    for (auto& [ns, people] : people_) {
+        if (people.size() < 2) continue;
+        std::vector<int64_t> held;
+        for (const auto& [name, rank] : people) held.push_back(milligpus_held_by(state, ns, name));
+        std::ranges::sort(held);
+        for (auto& [name, rank] : people)
+            rank = static_cast<int>(std::ranges::lower_bound(held, milligpus_held_by(state, ns, name)) -
+                                    held.begin());
+        ranked[ns] = people;
+    }
+    return std::exchange(ranked_, ranked) != ranked;
+}
+
+int PersonRanks::rank_of(const State& state, const model::Job& job) const {
+    const auto& ns = job.namespace_();
+    if (const auto people = ranked_.find(ns); people != ranked_.end())
+        if (const auto known = people->second.find(job.submitter()); known != people->second.end())
+            return known->second;
+    const auto people = people_.find(ns);
+    if (people == people_.end()) return 0;
+    const int64_t own = milligpus_held_by(state, ns, job.submitter());
+    return static_cast<int>(std::ranges::count_if(
+        people->second, [&](const auto& person) { return milligpus_held_by(state, ns, person.first) < own; }));
+}
+
+bool PersonRanks::has_rivals(const model::Job& job) const {
+    return ranked_.contains(job.namespace_());
+}
+
 }  // namespace drover::server

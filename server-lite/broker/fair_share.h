@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Orders namespaces by their recent usage and their weights, and jobs by their age. Pure.
+// Orders namespaces by their recent usage and their weights, people by their GPUs, and jobs by their age. Pure.
 #pragma once
 #include <map>
 
@@ -28,5 +28,23 @@ struct ShareRank {
 };
 using ShareRanks = std::map<std::string, ShareRank>;  // by namespace
 ShareRanks fair_share_ranks(const State& state, int64_t now);
+
+// Orders the people who wait in each namespace by the GPUs that they hold there. Ranks, unlike amounts, seldom
+// change, so the queue is seldom sorted again.
+class PersonRanks {
+ public:
+    void add(const model::Job& waiting);
+    void clear() { people_.clear(); }
+    // Returns true if a rank has changed since the last call.
+    bool update(const State& state);
+    // Returns how many of the namespace's waiting people hold fewer GPUs than the job's submitter.
+    int rank_of(const State& state, const model::Job& job) const;
+    bool has_rivals(const model::Job& job) const;
+
+ private:
+    using People = std::map<std::string, int>;  // the rank of each submitter
+    std::map<std::string, People> people_;      // by namespace
+    std::map<std::string, People> ranked_;      // the namespaces with several people, at the last update()
+};
 
 }  // namespace drover::server

@@ -8,22 +8,6 @@
 namespace drover::server::replay {
 namespace {
 
-// 0 omits the amount.
-model::QuotaSpec team_gpu_quota(const std::string& team, uint64_t guaranteed, uint64_t limit = 0) {
-    model::QuotaSpec quota;
-    quota.set_name(team);
-    auto& region = *quota.add_limits();
-    region.set_region("global");
-    const auto add = [](model::QuotaResources& to, uint64_t count) {
-        auto& device = *to.add_devices();
-        device.set_name("nvidia/gpu");
-        device.set_count(count);
-    };
-    if (guaranteed > 0) add(*region.mutable_guaranteed(), guaranteed);
-    if (limit > 0) add(*region.mutable_region_limit(), limit);
-    return quota;
-}
-
 model::Job at_priority(model::Job job, int64_t priority) {
     job.set_priority(priority);
     return job;

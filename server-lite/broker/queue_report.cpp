@@ -6,6 +6,7 @@
 #include "server-lite/diagnosis/job_blockers.h"
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/forecast.h"
+#include "server-lite/scheduler/quota/quota_guarantee.h"
 #include "server-lite/scheduler/reconcile/array.h"
 #include "server-lite/state/accounting.h"
 
@@ -18,6 +19,7 @@ model::QueuedJob queued_job(const model::Job& job, std::string reason, std::stri
     model::QueuedJob out;
     out.set_namespace_(job.namespace_());
     out.set_job_id(job.id());
+    out.set_type(job.type());
     out.set_priority(job.priority());
     out.set_time_limit(time_limit_of(job));
     out.set_submitter(job.submitter());
@@ -80,6 +82,7 @@ class QueueReport {
             if (forecasts_left_ == 0) return quota_forecast(*entry.eval);
             --forecasts_left_;
         }
+        ahead_.set_waiting_since(entry.since);
         return make_forecast({.state = state_, .eval = entry.eval, .now = now_, .queue = &ahead_}, job,
                              *entry.eval);
     }
@@ -90,6 +93,7 @@ class QueueReport {
         auto row = queued_job(job, reason.kind, reason.description);
         row.set_waiting_since(entry.since);
         row.set_aged(entry.age_level > 0);
+        row.set_covered(lists(job.namespace_(), job.id()) && is_covered(*state_, job, *entry.eval));
         for (const auto& [group, metric] : entry.eval->failed_tg_allocs())
             count(row, job, model::find_group(job, group), metric.coalesced_failures() + 1);
         if (row.reason() != "never-fits" && filter_.readable(job.namespace_())) {

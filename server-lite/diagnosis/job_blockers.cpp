@@ -150,6 +150,8 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
                       "its reservation has lapsed, because work within a quota's guarantee keeps "
                       "taking the capacity that it needs");
         default:
+            if (forecast.reclaims() && !forecast.description().empty())
+                return as("capacity", forecast.description());
             return as("capacity", forecast.estimated() ? "waiting for jobs that have no max_run_duration"
                                                        : "waiting for other jobs to end");
     }

@@ -67,13 +67,13 @@ void remove_longest_idle_account(StateWriter& writer, const std::string& ns) {
 
 }  // namespace
 
-void Ledger::note(const State& state, const AllocRecord* before, AllocRecord* after,
+void Ledger::note(State& state, const AllocRecord* before, AllocRecord* after,
                   const model::Allocation* parsed) {
     const bool was_charged = before && before->rate.millicores > 0;
+    if (was_charged) count_held_gpus(state, *before, -1);
     if (after && holds_resources(*after) && has(state, Feature::Accounting)) {
         if (was_charged) {
             after->rate = before->rate;
-            if (charged_job(*before) == charged_job(*after)) return;
         } else {
             std::optional<model::Allocation> own;
             if (!parsed) parsed = &own.emplace(after->alloc.without(kAllocMetrics | kAllocTasks));
@@ -81,6 +81,8 @@ void Ledger::note(const State& state, const AllocRecord* before, AllocRecord* af
             after->rate =
                 rate_on_node(parsed->allocated_resources(), node ? *node : model::Node::default_instance());
         }
+        count_held_gpus(state, *after, 1);
+        if (was_charged && charged_job(*before) == charged_job(*after)) return;
         add(*after, 1);
     }
     if (was_charged) add(*before, -1);

@@ -4,6 +4,7 @@
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/serving/service_replicas.h"
+#include "server-lite/state/accounting.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/request_mix.h"
 
@@ -214,6 +215,7 @@ Status StateReader::put(ParsedRecord& record) {
                 QuotaUse(*record.with_resources));
         if (holds_resources(alloc))
             count_requests(state_.request_mix, alloc, record.with_resources->allocated_resources(), 1);
+        count_held_gpus(state_, alloc, 1);
         index_replica_at_risk(state_, nullptr, &alloc);
         rows_.of<T>().push_back(std::move(record.alloc));
     } else {

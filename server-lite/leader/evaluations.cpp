@@ -46,7 +46,7 @@ void Evaluations::restore(const State& state) {
     if (!broker.enabled()) return;
     batch.capacity_freed_anywhere(state.index);
     state.evals.each([&](std::string_view, const EvalPtr& eval) {
-        if (eval->status() == model::kEvalStatusBlocked && BatchQueue::takes(*eval))
+        if (eval->status() == model::kEvalStatusBlocked && BatchQueue::takes(*eval, state))
             block(eval, state);
         else if (eval->status() == model::kEvalStatusPending || eval->status() == model::kEvalStatusBlocked)
             broker.enqueue(eval, now());
@@ -89,7 +89,7 @@ void Evaluations::changed(const Effects& effects) {
 }
 
 void Evaluations::block(EvalPtr eval, const State& state) {
-    if (!BatchQueue::takes(*eval)) return blocked.block(std::move(eval));
+    if (!BatchQueue::takes(*eval, state)) return blocked.block(std::move(eval));
     if (!broker.enabled()) return;
     if (auto other = batch.wait(std::move(eval), state))
         term_.post([this, other] { reap({{}, {other}, {}}); });
@@ -140,10 +140,6 @@ void Evaluations::config_changed(std::function<void()> then) {
 void Evaluations::unblock_max_plans_later() {
     term_.after(kMinute, [this] {
         blocked.unblock_max_plans();
-        // A reservation can end without freeing capacity, for example when its job is stopped.
-        blocked.release_if([state = replica_.store.snapshot()](const model::Evaluation& eval) {
-            return BatchQueue::binds_service(eval, *state);
-        });
         unblock_max_plans_later();
     });
 }

@@ -41,6 +41,8 @@ class Forecaster {
         if (exceeds_quota(failed) || !read_demand(failed)) return out_;
         read_quota();
         lacks_only_quota_ = waits_for_quota_alone(failed);
+        for (const auto& demand : demands_)
+            if (claim_.empty()) claim_ = headroom_.claim(demand);
         if (lacks_only_quota_ && quota_.within_limits_at == kNeverEnds) {
             blame_services();
             return out_;
@@ -64,6 +66,7 @@ class Forecaster {
         // Later work of the quota would keep the job from reclaiming, or push other quotas' guaranteed work
         // onto its nodes.
         out_.set_needs_guarantee(out_.holds_guarantee() && (reclaims_ || out_.overrides() > 0));
+        note_reclaim();
         if (pinned)
             out_.set_pinned_until(queue_.previous().pinned_until());
         else if (out_.estimated())
@@ -161,7 +164,28 @@ class Forecaster {
     Ending ending_of(const AllocPtr& record) const {
         const bool victim = may_preempt(state_.config(), job_.type()) && is_preemptible(*record, job_) &&
                             !guarantees_.protects(*victims_.of(record));
-        return {victim ? ExpectedEnd{now_} : expected_end(*record, now_), record.get()};
+        const ExpectedEnd end = victim ? ExpectedEnd{now_} : expected_end(*record, now_);
+        const int64_t reclaimable_at = min_run_time_end(record);
+        return {now_ < reclaimable_at && reclaimable_at < end.time ? ExpectedEnd{reclaimable_at} : end,
+                record.get()};
+    }
+
+    // Returns 0 unless the job could reclaim the allocation's resources after a minimum run time.
+    int64_t min_run_time_end(const AllocPtr& record) const {
+        if (claim_.empty()) return 0;
+        const auto victim = victims_.of(record);
+        const int64_t time = guarantees_.min_run_time_end(*victim, queue_.waiting_since());
+        return time > now_ && guarantees_.yields(*victim, claim_) ? time : 0;
+    }
+
+    void note_reclaim() {
+        if (claim_.empty()) return;
+        for (const auto node_id : reserved_nodes(out_))
+            state_.allocs.each_in(Allocs::ByNode, node_id, [&](const AllocPtr& record) {
+                if (holds_resources(*record) && min_run_time_end(record) == out_.start())
+                    out_.set_description("waiting for the min_run_time of jobs that borrow its guarantee");
+            });
+        out_.set_reclaims(reclaims_ || !out_.description().empty());
     }
 
     void read_quota() {
@@ -277,6 +301,7 @@ class Forecaster {
                                              quota_name_of(state_, record->brief.ns) == out_.quota()))
                         placer.vacate(*record);
             }
+            placer.set_waiting_since(queue_.waiting_since());
             placer.vacate_quota(quota_.endings, time);
             placer.respect(reservations, time);
         };
@@ -442,6 +467,7 @@ class Forecaster {
     const Guarantees guarantees_{state_, job_};
     const QuotaHeadroom headroom_{state_, job_};
     std::vector<QuotaDemand> demands_;  // the smallest steps that the job can take
+    Claim claim_;                       // of one of them, if the guarantee covers it now
     QuotaOutlook quota_;
     bool lacks_only_quota_ = false;                // now
     bool quota_decides_ = false;                   // nodes would be free before the start

@@ -8,9 +8,7 @@
 namespace drover::server {
 namespace {
 
-// A job that fits beside the guarantees is overridden only while guaranteed work finds no other suitable
-// node. That usually passes, so its reservation lasts longer.
-constexpr int kOverridesMax = 3, kFittingOverridesMax = 20;
+constexpr int kOverridesMax = 3;
 // Each new attempt drains nodes, so a lapse lasts as long as the job has waited, within these bounds.
 constexpr int64_t kLapseMinNs = kHour, kLapseMaxNs = 24 * kHour;
 
@@ -121,8 +119,10 @@ void lapse_if_overridden(const State& state, const model::Job& job, const model:
     if (now >= forecast.lapsed_until()) {
         if (!was_overridden(state, job, queue.previous(), forecast)) return;
         forecast.set_overrides(forecast.overrides() + 1);
-        const bool fits = fits_beside_guarantees(state, job, reserved_use(forecast));
-        if (forecast.overrides() < (fits ? kFittingOverridesMax : kOverridesMax)) return;
+        // A job that fits beside the guarantees is overridden only while guaranteed work finds no other
+        // suitable node. Without its reservation, borrowers could overtake it for ever.
+        if (forecast.overrides() < kOverridesMax || fits_beside_guarantees(state, job, reserved_use(forecast)))
+            return;
         forecast.clear_overrides();
         forecast.set_lapsed_until(now + std::clamp(now - queue.waiting_since(), kLapseMinNs, kLapseMaxNs));
     }

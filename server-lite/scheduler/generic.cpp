@@ -84,12 +84,26 @@ class Placements {
             desired.set_ignore(desired.ignore() - 1);
             desired.set_destructive_update(desired.destructive_update() + 1);
         }
+        for (const auto& group : postponed_)
+            if (const auto failure = work_.failed.find(group); failure != work_.failed.end())
+                *failure->second.add_shortages() = model::queue_turn_shortage();
     }
 
  private:
     bool is_beyond_limit(const PlaceWish& wish) { return updates_[wish.group] >= wish.updates_max; }
     void count_update(const PlaceWish& wish) {
         if (wish.stop && wish.stop->reason == model::STOP_UPDATING) ++updates_[wish.group];
+    }
+
+    // Returns true if other waiting jobs must be offered the capacity first. The queue then gives the job
+    // another turn.
+    bool exceeds_turn(const PlaceWish& wish, const GroupCounts& rest_of_gang, const PlaceOption& option) const {
+        if (makes_room(wish) || wish.earlier) return false;  // it only keeps the job as it is
+        const auto& queue = *work_.queue;
+        const bool has_had_its_share = queue.allocations_max() > 0 && wish.group->gang().empty() &&
+                                       plan_.placements_size() >= queue.allocations_max();
+        if (has_had_its_share || !queue.only_covered()) return has_had_its_share;
+        return !work_.placer->is_covered({.group = wish.group, .rest_of_gang = rest_of_gang}, option);
     }
 
     // False: there was no room.
@@ -115,6 +129,11 @@ class Placements {
         model::AllocationMetric metric;
         auto option = placers_.select(wish, std::move(request), metric, steer_);
         if (work_.prefetch->displaces(wish, option ? &*option : nullptr)) return true;
+        if (option && exceeds_turn(wish, rest_of_gang, *option)) {
+            postponed_.insert(group.name());
+            option.reset();
+            metric.Clear();
+        }
         if (!option) {
             if (wish.stop) placer.restored(*wish.stop->alloc);
             add_failure(work_, group.name(), std::move(metric));
@@ -224,6 +243,7 @@ class Placements {
     cmd::Plan& plan_;
     const Steer& steer_;
     VersionPlacers placers_{work_};
+    std::set<std::string> postponed_;  // groups; see exceeds_turn()
     GroupCounts updates_;  // placed, or waiting for their images
 };
 

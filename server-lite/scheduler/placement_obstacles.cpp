@@ -30,6 +30,8 @@ std::string placement_obstacles(const model::AllocationMetric& metric) {
     if (!metric.shortages().empty() &&
         model::shortage_kind(metric.shortages(0)) == model::ShortageKind::Restore)
         return fmt::format("waiting since the restore for {}", fmt::join(metric.shortages(0).found(), ", "));
+    for (const auto& shortage : metric.shortages())
+        if (model::shortage_kind(shortage) == model::ShortageKind::QueueTurn) return shortage.found(0);
     std::vector<std::string> reasons;
     for (const auto& limit : metric.quota_exhausted()) reasons.push_back("quota limit reached: " + limit);
     for (const auto& [dimension, nodes] : metric.dimension_exhausted())

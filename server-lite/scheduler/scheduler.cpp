@@ -269,6 +269,7 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
                       input.now,    input.placements_max, seeded, nullptr, {}, {}, {}, {}, {}};
     work.prefetch = &prefetch;
     work.silent_nodes = input.silent_nodes;
+    if (input.queue) work.queue = input.queue;
     const auto submitted = work.job;
     if (work.job && !eval.annotate_plan()) work.job = version_to_run(work.state, work.job);
     // Not run by itself, whatever an evaluation of an earlier version was for. `job plan` asks as if one were launched.
@@ -306,6 +307,7 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
     if (work.placer) {
         const auto scheduler = scheduler_of(*work.job, input.schedulers);
         if (!scheduler) return failure(eval, scheduler.error().message());
+        work.placer->set_waiting_since(work.queue->waiting_since());
         if (input.prepare)
             input.prepare(*work.placer);
         else

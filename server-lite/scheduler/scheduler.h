@@ -30,7 +30,7 @@ struct ScheduleInput {
     bool contended = false;  // a plan before was refused: others want the same nodes at the same time
     int placements_max = INT_MAX;  // of one plan: a log entry has a largest size
     std::span<const Scheduler> schedulers = all_schedulers();
-    const model::QueueContext* queue = nullptr;      // for a batch job: the reservations to respect
+    const model::QueueContext* queue = nullptr;      // the reservations to respect, and the turn's limits
     std::function<void(Placer&)> prepare = nullptr;  // adjusts the placer before the scheduler runs
     std::vector<std::string> silent_nodes = {};  // they have missed heartbeats, so other nodes are preferred
 };

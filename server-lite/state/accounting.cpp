@@ -48,6 +48,17 @@ DecayedUsage decayed_usage(const State& state, std::string_view ns, int64_t now_
     return out;
 }
 
+void count_held_gpus(State& state, const AllocRecord& record, int by) {
+    if (record.rate.milligpus == 0 || !record.job || record.job->submitter().empty()) return;
+    const auto key = pair_key(record.brief.ns, record.job->submitter());
+    if ((state.held_milligpus.edit(key) += by * record.rate.milligpus) == 0) state.held_milligpus.erase(key);
+}
+
+int64_t milligpus_held_by(const State& state, std::string_view ns, std::string_view submitter) {
+    const auto* held = state.held_milligpus.find(pair_key(ns, submitter));
+    return held ? *held : 0;
+}
+
 double fair_share_weight(const State& state, std::string_view ns) {
     const auto found = state.namespaces.get(ns);
     return found && found->fair_share_weight() > 0 ? found->fair_share_weight() : 1;

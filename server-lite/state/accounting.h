@@ -25,6 +25,10 @@ struct DecayedUsage {
 // allocations.
 DecayedUsage decayed_usage(const State& state, std::string_view ns, int64_t now_ns, int64_t half_life_ns);
 
+// Adds a charged allocation's GPUs to those that its submitter holds (by = 1), or removes them (by = -1).
+void count_held_gpus(State& state, const AllocRecord& record, int by);
+int64_t milligpus_held_by(const State& state, std::string_view ns, std::string_view submitter);
+
 // Returns the namespace's fair-share weight, which is positive and 1 by default.
 double fair_share_weight(const State& state, std::string_view ns);
 

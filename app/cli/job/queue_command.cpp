@@ -25,7 +25,7 @@ std::string expected_start_text(const model::QueuedJob& job, int64_t now_ns) {
 
 std::string queued_jobs_table(const cluster::QueueStatus& queue, int64_t now_ns) {
     std::vector<Row> rows = {{"Place", "Job ID", "Namespace", "Priority", "Allocs", "Waiting", "Reserved",
-                              "Expected Start", "Reason", "GPUs", "Limit", "Submitter"}};
+                              "Expected Start", "Reason", "GPUs", "Limit", "Submitter", "Type"}};
     for (const auto& job : queue.jobs()) {
         const int64_t waited = std::max<int64_t>(0, now_ns - job.waiting_since());
         rows.push_back(
@@ -35,7 +35,7 @@ std::string queued_jobs_table(const cluster::QueueStatus& queue, int64_t now_ns)
              job.reserved_nodes() > 0 ? reserved_nodes_text(job) : "-", expected_start_text(job, now_ns),
              job.reason() == "capacity" ? job.reason() : job.reason() + ": " + job.description(),
              fmt::format("{:g}", job.gpus()), job.time_limit() > 0 ? format_duration(job.time_limit()) : "-",
-             job.submitter().empty() ? "-" : job.submitter()});
+             job.submitter().empty() ? "-" : job.submitter(), job.type().empty() ? "batch" : job.type()});
     }
     return table(rows);
 }
@@ -83,6 +83,7 @@ std::vector<std::string> wait_explanation(const model::QueuedJob& job, int64_t n
                                     expected_start_text(job, now_ns)));
     if (job.reserved_nodes() > 0)
         lines.push_back("Capacity is reserved for it on " + reserved_nodes_text(job));
+    if (job.covered()) lines.emplace_back("Its quota's guarantee covers it, so it precedes all borrowers");
     if (job.aged()) lines.emplace_back("It has waited long enough to precede newer jobs of its priority");
     return lines;
 }
@@ -106,7 +107,8 @@ std::vector<std::string> queue_explanation(api::Client& client, const std::strin
 
 std::vector<std::string> queue_explanation(api::Client& client, const model::Evaluation& eval,
                                            int64_t now_ns) {
-    if (eval.status() != model::kEvalStatusBlocked || eval.type() != model::kJobTypeBatch) return {};
+    const bool may_be_queued = eval.type() == model::kJobTypeBatch || eval.queue_place() != 0;
+    if (eval.status() != model::kEvalStatusBlocked || !may_be_queued) return {};
     auto lines = queue_explanation(client, eval.namespace_(), eval.job_id(), now_ns);
     // Older servers report only the position.
     if (lines.empty() && eval.queue_place() != 0)
@@ -116,7 +118,7 @@ std::vector<std::string> queue_explanation(api::Client& client, const model::Eva
 
 std::vector<Command> queue_commands() {
     return {{.name = "queue",
-             .synopsis = "Shows which batch jobs wait, why, and until when",
+             .synopsis = "Shows which batch jobs and GPU services wait, why, and until when",
              .usage = "[options]",
              .description = "Lists all namespaces that the token can read, unless one is selected. Expected "
                             "starts assume that jobs run to their max_run_duration.",

@@ -115,6 +115,10 @@ int show_limits(Invocation& in, api::Client& client, const model::QuotaSpec& quo
         in.io.line("\n" + in.io.bold("Quota Guarantees"));
         in.io.line(table(guarantees));
     }
+    for (const auto& limit : quota.limits())
+        if (limit.min_run_time() > 0)
+            in.io.line(fmt::format("\nBorrowers in region {} run for at least {}", quoted(limit.region()),
+                                   format_duration(limit.min_run_time())));
     if (usages.failures.empty()) return kExitOk;
     in.io.error_line("\nLookup Failures");
     for (const auto& [region, why] : usages.failures)

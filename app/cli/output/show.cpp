@@ -189,7 +189,7 @@ std::string metrics_text(const model::AllocationMetric& metrics, bool scores, st
                                                     : model::ShortageKind::Other;
     const bool for_gang = only == model::ShortageKind::Gang,
                for_restore = only == model::ShortageKind::Restore;
-    if (metrics.nodes_evaluated() == 0 && !for_gang && !for_restore)
+    if (metrics.nodes_evaluated() == 0 && !for_gang && !for_restore && only != model::ShortageKind::QueueTurn)
         line("No nodes were eligible for evaluation");
     for (const auto& [datacenter, count] : sorted(metrics.nodes_available()))
         if (count == 0) line(fmt::format("No nodes are available in datacenter {}", quoted(datacenter)));

@@ -7,6 +7,22 @@
 
 namespace drover::server::replay {
 
+// 0 omits the amount.
+inline model::QuotaSpec team_gpu_quota(const std::string& team, uint64_t guaranteed, uint64_t limit = 0) {
+    model::QuotaSpec quota;
+    quota.set_name(team);
+    auto& region = *quota.add_limits();
+    region.set_region("global");
+    const auto add = [](model::QuotaResources& to, uint64_t count) {
+        auto& device = *to.add_devices();
+        device.set_name("nvidia/gpu");
+        device.set_count(count);
+    };
+    if (guaranteed > 0) add(*region.mutable_guaranteed(), guaranteed);
+    if (limit > 0) add(*region.mutable_region_limit(), limit);
+    return quota;
+}
+
 // Nodes of four GPUs. Job IDs are unique across teams.
 class QueueScenario {
  public:
@@ -42,6 +58,9 @@ class QueueScenario {
     }
     std::string at_hour(int64_t hour) {
         cluster_.set_elapsed(hour * kHour);
+        return settle();
+    }
+    std::string settle() {
         EXPECT_TRUE(cluster_.finish({}));
         return started();
     }

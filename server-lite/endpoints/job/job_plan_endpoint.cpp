@@ -115,7 +115,7 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
                               .seed = std::hash<std::string>()(eval->id()),
                               .queue = &queue});
     const Redactor redactor(resolver, *copy, request.write().auth_token());
-    if (request.explain() && decision.blocked && BatchQueue::takes(*decision.blocked)) {
+    if (request.explain() && decision.blocked && BatchQueue::takes(*decision.blocked, *copy)) {
         const auto report = report_queue(
             copy, evaluations->batch.entries(*copy, std::make_shared<model::Evaluation>(decision.eval)),
             {[&](const std::string& ns) { return ns == job.namespace_() || redactor.can_read_jobs(ns); },

@@ -2,6 +2,7 @@
 #include "server-lite/endpoints/operator/namespace_admission.h"
 
 #include "acl/permissions.h"
+#include "base/clock.h"
 #include "base/glob.h"
 #include "base/strings.h"
 #include "crypto/digest.h"
@@ -17,6 +18,7 @@ using NameList = google::protobuf::RepeatedPtrField<std::string>;
 
 constexpr size_t kNamespaceBytesMax = 64u << 10;
 constexpr int kLimitsMax = 256;
+constexpr int64_t kMinRunTimeMaxNs = kHour * 24 * 7;
 constexpr double kFairShareWeightMin = 0.001, kFairShareWeightMax = 1'000'000;
 
 bool matches_any_glob(const NameList& patterns, const std::string& name) {
@@ -157,6 +159,9 @@ Status admit_quota(model::QuotaSpec& quota) {
         DROVER_CHECK(check_supported_limits(limit, where));
         DROVER_CHECK(admit_quota_resources(*limit.mutable_region_limit(), where));
         if (limit.has_guaranteed()) DROVER_CHECK(admit_guarantee(limit, where + ", guaranteed"));
+        if (limit.min_run_time() < 0 || limit.min_run_time() > kMinRunTimeMaxNs)
+            return make_error(Code::InvalidArgument, "{}: min_run_time is {}, expected 0s to {}", where,
+                              format_duration(limit.min_run_time()), format_duration(kMinRunTimeMaxNs));
         limit.clear_hash();
         limit.set_hash(crypto::sha256(limit.SerializeAsString()));
     }

@@ -8,9 +8,6 @@
 namespace drover::server {
 namespace {
 
-// Added to a victim's priority, so that a job within its guarantee preempts borrowers first.
-constexpr int64_t kNotBorrowedRank = int64_t{1} << 32;
-
 std::vector<AllocPtr> allocs_of_victims(const std::vector<VictimPtr>& victims) {
     std::vector<AllocPtr> out;
     for (const auto& victim : victims) out.insert(out.end(), victim->allocs.begin(), victim->allocs.end());
@@ -36,23 +33,29 @@ Evictor::Evictor(const State& state, const model::Job& job, const CandidateNodes
       now_(now),
       preempts_(may_preempt(state.config(), job.type())) {}
 
-bool Evictor::may_evict(const Victim& victim, const QuotaDimensions& claim,
-                        std::span<const VictimPtr> taken) const {
+bool Evictor::may_reclaim(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const {
+    return guarantees_.yields(victim, claim, taken) &&
+           guarantees_.min_run_time_end(victim, waiting_since_) <= now_;
+}
+
+bool Evictor::may_evict(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const {
     // An allocation that is already stopping loses nothing, so a claim may count on its capacity too.
-    const bool reclaimable =
-        !claim.empty() && (victim.first().brief.server_terminal || guarantees_.borrows(victim, claim, taken));
-    if (reclaimable) return true;
+    if (!claim.empty() && (victim.first().brief.server_terminal || may_reclaim(victim, claim, taken)))
+        return true;
     return preempts_ && is_preemptible(victim.first(), job_) && !guarantees_.protects(victim, taken);
 }
 
-int64_t Evictor::victim_rank(const Victim& victim, const QuotaDimensions& claim) const {
+VictimRank Evictor::victim_rank(const Victim& victim, const Claim& claim) const {
     const int64_t priority = victim_priority(victim.first());
-    const bool is_stopping = priority == 0;
-    const bool after_borrowers = !claim.empty() && !is_stopping && !guarantees_.borrows(victim, claim);
-    return after_borrowers ? priority + kNotBorrowedRank : priority;
+    if (priority == 0) return {.ground = VictimRank::Stopping};
+    if (!may_reclaim(victim, claim, {})) return {.ground = VictimRank::LowerPriority, .priority = priority};
+    VictimRank rank{guarantees_.is_teammate(victim) ? VictimRank::DisplacedByOwnService : VictimRank::Borrows,
+                    victim.standing.kind, priority};
+    for (const auto& record : victim.allocs) rank.milligpus += record->rate.milligpus;
+    return rank;
 }
 
-std::vector<VictimPtr> Evictor::candidates_on(const CandidateNode& node, const QuotaDimensions& claim) const {
+std::vector<VictimPtr> Evictor::candidates_on(const CandidateNode& node, const Claim& claim) const {
     std::vector<VictimPtr> out;
     const bool reclaims = !claim.empty();
     // Priority alone frees nothing on a reserved node: the capacity belongs to a job ahead in the queue.
@@ -113,7 +116,10 @@ Evictor::Eviction Evictor::find_eviction(const PlaceRequest& request, const Grou
     input.rank = [&](const Victim& victim) { return victim_rank(victim, claim); };
     out.victims = choose_victims(input);
     for (const auto& victim : out.victims) {
-        out.rank = std::max(out.rank, input.rank(*victim));
+        const VictimRank rank = input.rank(*victim);
+        const int64_t milligpus = out.rank.milligpus + rank.milligpus;
+        out.rank = std::max(out.rank, rank);
+        out.rank.milligpus = milligpus;
         out.elsewhere += victim->allocs.size() - victim->on(input.node_id).size();
         out.allocs += victim->allocs.size();
         if (!claim.empty()) out.age = std::max(out.age, state_.index - victim->first().brief.create_index);
@@ -134,7 +140,7 @@ std::optional<PlaceOption> Evictor::evict_on(const PlaceRequest& request, GroupV
         const auto claim = quota_.claim(request, *option);
         for (const auto& victim : found.victims) {
             if (!may_evict(*victim, claim, {})) return std::nullopt;
-            option->reclaims |= guarantees_.borrows(*victim, claim);
+            option->reclaims |= may_reclaim(*victim, claim, {});
         }
     }
     option->victims = allocs_of_victims(found.victims);
@@ -149,7 +155,7 @@ std::optional<PlaceOption> Evictor::evict_cheapest(const PlaceRequest& request, 
                                                    const Ranker& ranker, model::AllocationMetric& metric) {
     cache_.resize(nodes_.size());
     for (;;) {
-        std::optional<std::tuple<int64_t, size_t, size_t, uint64_t, double, size_t>> least;
+        std::optional<std::tuple<VictimRank, size_t, size_t, uint64_t, double, size_t>> least;
         for (size_t at = 0; at < nodes_.size(); ++at) {
             auto& eviction = cache_[at];
             if (eviction.revision != ranker.revision(at)) {
@@ -173,7 +179,9 @@ std::optional<PlaceOption> Evictor::evict_cheapest(const PlaceRequest& request, 
 
 std::vector<AllocPtr> Evictor::evict_for_quota(QuotaHeadroom headroom, const QuotaDemand& needed,
                                                const std::vector<AllocPtr>& chosen) {
-    if (!preempts_ || model::runs_on_every_node(job_.type()) || headroom.never_fits(needed)) return {};
+    if (model::runs_on_every_node(job_.type()) || headroom.never_fits(needed)) return {};
+    const Claim claim = job_.type() == model::kJobTypeService ? headroom.claim(needed) : Claim();
+    if (!preempts_ && claim.empty()) return {};
     if (!quota_candidates_) quota_candidates_ = victims_.in_quota(headroom.name(), job_);
     std::vector<VictimPtr> taken;
     bool enough = false;
@@ -181,6 +189,7 @@ std::vector<AllocPtr> Evictor::evict_for_quota(QuotaHeadroom headroom, const Quo
         if (evicted_.contains(victim->first().alloc->id()) ||
             std::ranges::count(chosen, victim->allocs.front()) > 0)
             continue;
+        if (needs_claim(victim->first()) && !may_reclaim(*victim, claim, taken)) continue;
         for (const auto& record : victim->allocs) headroom.release(*record);
         taken.push_back(victim);
         enough = headroom.lacks(needed).empty();

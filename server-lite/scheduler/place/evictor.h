@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Chooses the allocations that must leave so that another fits. A job has two grounds for that:
 //  - It preempts jobs of a lower priority, if the configuration allows it and no guarantee protects them.
-//  - It reclaims its quota's guarantee: a request within the guarantee evicts other quotas' borrowers,
-//    whatever their priority, and takes them before any other victim.
+//  - It reclaims its quota's guarantee: a covered request evicts the work that yields to it (see Guarantees),
+//    and takes that before any other victim.
 // may_evict() is that rule. A gang is evicted as a whole. Pure.
 #pragma once
 #include <map>
@@ -33,13 +33,16 @@ class Evictor {
     // have ranked `group`.
     std::optional<PlaceOption> evict_cheapest(const PlaceRequest& request, GroupView& group,
                                               const Ranker& ranker, model::AllocationMetric& metric);
-    // Chooses lower-priority allocations of the job's own quota, on any node, so that `needed` fits within
-    // `headroom`. Skips those in `chosen`. Returns none if all of them are not enough.
+    // Chooses allocations of the job's own quota, on any node, so that `needed` fits within `headroom`. Skips
+    // those in `chosen`. Returns none if all that may be evicted are not enough.
     std::vector<AllocPtr> evict_for_quota(QuotaHeadroom headroom, const QuotaDemand& needed,
                                           const std::vector<AllocPtr>& chosen);
+    // Returns true if the job's priority does not explain the eviction, so that its guarantee must.
+    bool needs_claim(const AllocRecord& victim) const { return !preempts_ || !is_preemptible(victim, job_); }
+    void set_waiting_since(int64_t time) { waiting_since_ = time; }  // see Guarantees::min_run_time_end()
 
     // Lists the victims on the node that may be evicted, each taken alone. See PlacementQuota::claim().
-    std::vector<VictimPtr> candidates_on(const CandidateNode& node, const QuotaDimensions& claim) const;
+    std::vector<VictimPtr> candidates_on(const CandidateNode& node, const Claim& claim) const;
     // Lists the allocations that the job could preempt by priority, even if preemption is disabled.
     std::vector<AllocPtr> preemptible_on(const CandidateNode& node) const;
 
@@ -54,7 +57,7 @@ class Evictor {
         uint64_t revision = 0;           // of the node's score when this was cached; see Ranker
         std::vector<VictimPtr> victims;  // empty if eviction does not help
         // The cost, most significant first.
-        int64_t rank = 0;      // the highest victim_rank()
+        VictimRank rank;       // the highest victim_rank(), with the GPUs of all victims
         size_t elsewhere = 0;  // gang members on other nodes
         size_t allocs = 0;
         uint64_t age = 0;  // of the oldest victim, in log entries; only when reclaiming
@@ -62,9 +65,10 @@ class Evictor {
     };
 
     // `taken` are the victims that were chosen before this one.
-    bool may_evict(const Victim& victim, const QuotaDimensions& claim,
+    bool may_evict(const Victim& victim, const Claim& claim,
                    std::span<const VictimPtr> taken) const;
-    int64_t victim_rank(const Victim& victim, const QuotaDimensions& claim) const;  // the lowest goes first
+    bool may_reclaim(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const;
+    VictimRank victim_rank(const Victim& victim, const Claim& claim) const;
     Eviction find_eviction(const PlaceRequest& request, const GroupView& group,
                            const CandidateNode& node) const;
 
@@ -74,7 +78,7 @@ class Evictor {
     const NodeScorer& scorer_;
     const PlacementQuota& quota_;
     Seeded& seeded_;
-    int64_t now_;
+    int64_t now_, waiting_since_ = 0;
     bool preempts_;
     Guarantees guarantees_{state_, job_};
     Victims victims_{state_};

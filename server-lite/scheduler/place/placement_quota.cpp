@@ -13,14 +13,14 @@ QuotaDemand PlacementQuota::demand(const PlaceRequest& request, const PlaceOptio
     return out;
 }
 
-QuotaDimensions PlacementQuota::claim(const PlaceRequest& request, const model::Node& node) const {
+Claim PlacementQuota::claim(const PlaceRequest& request, const model::Node& node) const {
     if (!headroom_.has_guarantee()) return {};
     auto needed = demand(request);
     needed.node = &node;
     return headroom_.claim(needed);
 }
 
-QuotaDimensions PlacementQuota::claim(const PlaceRequest& request, const PlaceOption& option) const {
+Claim PlacementQuota::claim(const PlaceRequest& request, const PlaceOption& option) const {
     return headroom_.claim(demand(request, &option));
 }
 

@@ -20,8 +20,8 @@ class PlacementQuota {
     QuotaDemand demand(const PlaceRequest& request, const PlaceOption* option = nullptr) const;
     // These return the guaranteed resources that the request needs, or none if it exceeds the guarantee. The
     // first is an estimate; the second counts the assigned devices and cores.
-    QuotaDimensions claim(const PlaceRequest& request, const model::Node& node) const;
-    QuotaDimensions claim(const PlaceRequest& request, const PlaceOption& option) const;
+    Claim claim(const PlaceRequest& request, const model::Node& node) const;
+    Claim claim(const PlaceRequest& request, const PlaceOption& option) const;
 
  private:
     const State& state_;

@@ -124,6 +124,7 @@ std::vector<std::string> Placer::fit_quota(const PlaceRequest& request, std::opt
         }
         for (const auto& record : displaced) restored(*record);
     }
+    for (const auto& record : displaced) option->reclaims |= evictor_->needs_claim(*record);
     option->victims.insert(option->victims.end(), displaced.begin(), displaced.end());
     return {};
 }
@@ -218,6 +219,14 @@ void Placer::respect(const Reservations& reservations, int64_t start) {
     const RunWindow window{start, time_limit_of(job_)};
     quota_->headroom().respect(reservations, window);
     reserved_->respect(reservations, window);
+}
+
+void Placer::set_waiting_since(int64_t time) {
+    evictor_->set_waiting_since(time);
+}
+
+bool Placer::is_covered(const PlaceRequest& request, const PlaceOption& option) const {
+    return !quota_->claim(request, option).empty();
 }
 
 void Placer::keep_capacity(const model::Allocation& on_node,

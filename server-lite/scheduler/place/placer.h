@@ -64,6 +64,11 @@ class Placer {
     // time.
     void respect(const Reservations& reservations, int64_t start);
 
+    // Before the first placement: sets when the job began to wait, which bounds borrowers' minimum run times.
+    void set_waiting_since(int64_t time);
+    // Returns true if the job's guarantee covers an option that select() has just returned.
+    bool is_covered(const PlaceRequest& request, const PlaceOption& option) const;
+
     // Before the first placement: counts `on_node` as used on its node, and `in_quota`, if given, against the
     // job's quota if it is the same one. See kept_capacity.h.
     void keep_capacity(const model::Allocation& on_node, const std::optional<model::Allocation>& in_quota);

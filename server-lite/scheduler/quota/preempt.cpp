@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "model/gangs.h"
+#include "model/interruption.h"
 #include "model/status.h"
 #include "server-lite/scheduler/quota/quota_dimension.h"
 
@@ -43,7 +44,8 @@ struct NodeCandidate {
     VictimPtr victim;
     std::vector<AllocPtr> local;  // its allocations on the node
     model::Comparable held;
-    int64_t rank, preempted;
+    VictimRank rank;
+    int64_t preempted;
 
     void leave(NodeUsage& usage) const {
         for (const auto& record : local) subtract_usage(usage, *record->alloc);
@@ -111,6 +113,15 @@ int64_t victim_priority(const AllocRecord& record) {
     return model::server_terminal(*record.alloc) ? 0 : record.job->priority();
 }
 
+Standing standing_of(const AllocRecord& record) {
+    const auto& job = *record.job;
+    if (job.type() == model::kJobTypeSystem) return {WorkKind::System, job.priority()};
+    if (job.type() == model::kJobTypeService) return {WorkKind::Service, job.priority()};
+    const auto* group = model::find_group(job, record.alloc->task_group());
+    const bool requeues = job.type() == model::kJobTypeBatch && group && model::allows_requeue(*group);
+    return {requeues ? WorkKind::Requeueable : WorkKind::NotRequeueable, job.priority()};
+}
+
 std::vector<AllocPtr> Victim::on(std::string_view node_id) const {
     std::vector<AllocPtr> out;
     for (const auto& record : allocs)
@@ -131,15 +142,19 @@ VictimPtr Victims::of(const AllocPtr& record) const {
                                  [](const AllocPtr& one) { return one->job->priority(); });
         for (const auto& member : victim->allocs) gangs_[member.get()] = victim;
     }
-    if (!state_.quotas.empty() && takes_quota(*record))
-        for (const auto& member : victim->allocs) victim->use.add(QuotaUse(*member->alloc));
+    if (state_.quotas.empty()) return victim;
+    for (const auto& member : victim->allocs) {
+        if (takes_quota(*record)) victim->use.add(QuotaUse(*member->alloc));
+        victim->standing = std::max(victim->standing, standing_of(*member));
+    }
     return victim;
 }
 
 std::vector<VictimPtr> Victims::in_quota(std::string_view quota, const model::Job& job) const {
     std::vector<VictimPtr> out;
     for (const auto& record : allocs_of_quota(state_, quota)) {
-        if (!is_preemptible(*record, job)) continue;
+        const bool own = record->brief.job_id == job.id() && record->brief.ns == job.namespace_();
+        if (own || !holds_resources(*record)) continue;
         if (auto victim = of(record); victim->allocs.front() == record) out.push_back(std::move(victim));
     }
     std::ranges::stable_sort(out, {}, [&](const VictimPtr& one) {

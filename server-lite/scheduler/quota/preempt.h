@@ -20,10 +20,23 @@ bool is_preemptible(const AllocRecord& record, const model::Job& by);
 // stopping.
 int64_t victim_priority(const AllocRecord& record);
 
+// The kinds of work, by rising cost of an eviction.
+enum class WorkKind : uint8_t { Requeueable, NotRequeueable, Service, System };
+
+// A guarantee covers work with a higher standing first, and a reclaim takes it last.
+struct Standing {
+    WorkKind kind = WorkKind::Requeueable;
+    int64_t priority = 0;
+    auto operator<=>(const Standing&) const = default;
+};
+Standing standing_of(const AllocRecord& record);
+
 // What is preempted as a unit: one allocation, or all live members of a gang.
 struct Victim {
     std::vector<AllocPtr> allocs;  // never empty; the highest priority first
-    QuotaUse use;                  // what they count against a quota; zero if the cluster has no quotas
+    // These two are set only if the cluster has quotas.
+    QuotaUse use;       // what they count against a quota
+    Standing standing;  // the highest of theirs
 
     const AllocRecord& first() const { return *allocs.front(); }
     std::vector<AllocPtr> on(std::string_view node_id) const;
@@ -35,13 +48,22 @@ class Victims {
  public:
     explicit Victims(const State& state) : state_(state) {}
     VictimPtr of(const AllocPtr& record) const;
-    // Lists the quota's victims that `job` outranks: the lowest priority first, then the smallest and the
-    // newest.
+    // Lists the quota's victims, apart from `job`: the lowest priority first, then the smallest and the newest.
     std::vector<VictimPtr> in_quota(std::string_view quota, const model::Job& job) const;
 
  private:
     const State& state_;
     mutable std::map<const AllocRecord*, VictimPtr> gangs_;  // by member
+};
+
+// The order in which victims are taken, lowest first. Only a reclaim uses `kind` and `milligpus`.
+struct VictimRank {
+    enum Ground : uint8_t { Stopping, Borrows, DisplacedByOwnService, LowerPriority };
+    Ground ground = Stopping;
+    WorkKind kind = WorkKind::Requeueable;
+    int64_t priority = 0;
+    int64_t milligpus = 0;
+    auto operator<=>(const VictimRank&) const = default;
 };
 
 struct PreemptionInput {
@@ -52,7 +74,7 @@ struct PreemptionInput {
     // Returns how many allocations the plan has already preempted from the given allocation's task group.
     std::function<int64_t(const AllocRecord&)> preempted;
     std::function<bool(const NodeUsage&)> fits;
-    std::function<int64_t(const Victim&)> rank;
+    std::function<VictimRank(const Victim&)> rank;
     // Returns true if a candidate may be preempted in addition to the given victims.
     std::function<bool(const Victim&, std::span<const VictimPtr>)> allowed;
 };

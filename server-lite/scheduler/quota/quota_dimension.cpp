@@ -107,6 +107,22 @@ int64_t spare_parts(const QuotaUse& use, const QuotaDimension& dimension) {
     return spare;
 }
 
+std::vector<QuotaDemand> smallest_demands(const State& state, const model::Job& job,
+                                          const std::function<int64_t(const model::TaskGroup&)>& count_of) {
+    std::vector<QuotaDemand> out;
+    std::map<std::string_view, GroupCounts> gangs;
+    for (const auto& group : job.task_groups()) {
+        const int64_t count = count_of(group);
+        if (count == 0) continue;
+        if (group.gang().empty())
+            out.push_back({state, job, {{&group, 1}}});
+        else
+            gangs[group.gang()][&group] = count;
+    }
+    for (auto& [name, members] : gangs) out.push_back({state, job, std::move(members)});
+    return out;
+}
+
 }  // namespace
 
 int64_t QuotaDimension::of(const DeviceModel& kind, int64_t parts) const {
@@ -211,16 +227,15 @@ double gpus_needed(const State& state, const model::Job& job, const model::TaskG
 }
 
 std::vector<QuotaDemand> startable_demands(const State& state, const model::Job& job) {
-    std::vector<QuotaDemand> out;
-    std::map<std::string_view, GroupCounts> gangs;
-    for (const auto& group : job.task_groups()) {
-        if (!group.gang().empty())
-            gangs[group.gang()][&group] = group.count();
-        else if (group.count() > 0)
-            out.push_back({state, job, {{&group, 1}}});
-    }
-    for (auto& [name, members] : gangs) out.push_back({state, job, std::move(members)});
-    return out;
+    return smallest_demands(state, job, [](const model::TaskGroup& group) { return group.count(); });
+}
+
+std::vector<QuotaDemand> waiting_demands(const State& state, const model::Job& job,
+                                         const model::Evaluation& failed) {
+    return smallest_demands(state, job, [&](const model::TaskGroup& group) -> int64_t {
+        const auto found = failed.failed_tg_allocs().find(group.name());
+        return found == failed.failed_tg_allocs().end() ? 0 : found->second.coalesced_failures() + 1;
+    });
 }
 
 }  // namespace drover::server

@@ -60,5 +60,8 @@ double gpus_needed(const State& state, const model::Job& job, const model::TaskG
 
 // Returns the smallest sets of allocations that the job can start: each gang, and one of each other group.
 std::vector<QuotaDemand> startable_demands(const State& state, const model::Job& job);
+// The same, of the allocations that the evaluation failed to place.
+std::vector<QuotaDemand> waiting_demands(const State& state, const model::Job& job,
+                                         const model::Evaluation& failed);
 
 }  // namespace drover::server

@@ -3,16 +3,15 @@
 
 #include "model/status.h"
 #include "server-lite/scheduler/hardware/node_cache.h"
-#include "server-lite/scheduler/quota/quota_headroom.h"
 
 namespace drover::server {
 
-bool may_reclaim(const State& state, const model::Job& job) {
+bool is_covered(const State& state, const model::Job& job, const model::Evaluation& blocked) {
     if (!quota_limit_in(state, quota_name_of(state, job.namespace_()), job.region()).has_guaranteed())
         return false;
     const QuotaHeadroom headroom(state, job);
     const auto nodes = node_cache_of(state);
-    for (auto& demand : startable_demands(state, job))
+    for (auto& demand : waiting_demands(state, job, blocked))
         for (const auto& kind : nodes->kinds) {
             demand.node = kind.sample;
             if (!headroom.claim(demand).empty()) return true;
@@ -25,47 +24,98 @@ Guarantees::Quota* Guarantees::quota_of(const AllocRecord& record) const {
     const auto& limit = quota_limit_in(state_, name, job_.region());
     if (!limit.has_guaranteed()) return nullptr;
     const auto [found, fresh] = quotas_.try_emplace(name);
-    if (fresh) found->second = {dimensions_of(state_, limit.guaranteed()), use_of_quota(state_, name)};
+    if (fresh) found->second = {dimensions_of(state_, limit.guaranteed()), use_of_quota(state_, name), {}, {}};
     return &found->second;
 }
 
 void Guarantees::count(const AllocRecord& record, int by) {
-    if (record.brief.ns == job_.namespace_() || !takes_quota(record)) return;
-    if (auto* quota = quota_of(record)) quota->use.add(QuotaUse(*record.alloc), by);
+    const bool own = record.brief.ns == job_.namespace_() && record.brief.job_id == job_.id();
+    auto* quota = own || !takes_quota(record) ? nullptr : quota_of(record);
+    if (!quota) return;
+    quota->use.add(QuotaUse(*record.alloc), by);
+    quota->uncounted.emplace_back(&record, by);
 }
 
-bool Guarantees::shares_quota(const Victim& victim) const {
+bool Guarantees::is_teammate(const Victim& victim) const {
     return quota_name_of(state_, victim.first().brief.ns) == quota_name_of(state_, job_.namespace_());
 }
 
-bool Guarantees::within_guarantee(const Victim& victim, std::span<const VictimPtr> taken) const {
+QuotaUse Guarantees::use_down_to(const Victim& victim, std::span<const VictimPtr> taken) const {
+    Quota& quota = *quota_of(victim.first());
+    if (!quota.down_to) {
+        auto& uses = quota.down_to.emplace();
+        for (const auto& record : allocs_of_quota(state_, quota_name_of(state_, victim.first().brief.ns)))
+            uses[standing_of(*record)].add(QuotaUse(*record->alloc));
+        QuotaUse higher;
+        for (auto it = uses.rbegin(); it != uses.rend(); ++it) {
+            higher.add(it->second);
+            it->second = higher;
+        }
+    }
+    for (const auto& [record, by] : std::exchange(quota.uncounted, {})) {
+        const QuotaUse use(*record->alloc);
+        const auto end = quota.down_to->upper_bound(standing_of(*record));
+        for (auto it = quota.down_to->begin(); it != end; ++it) it->second.add(use, by);
+    }
+    // A victim that is already stopping may have a standing that nothing else has.
+    const auto found = quota.down_to->lower_bound(victim.standing);
+    QuotaUse use = found == quota.down_to->end() ? QuotaUse() : found->second;
+    for (const auto& other : taken)
+        if (other->standing >= victim.standing && quota_of(other->first()) == &quota) use.add(other->use, -1);
+    return use;
+}
+
+bool Guarantees::covers(const Victim& victim, std::span<const VictimPtr> taken) const {
     const auto* quota = quota_of(victim.first());
     if (!quota) return false;
-    QuotaUse use = quota->use;
-    for (const auto& other : taken)
-        if (quota_of(other->first()) == quota) use.add(other->use, -1);
-    bool guaranteed = false;
+    bool uses_guarantee = false;
+    std::optional<QuotaUse> preceding;
     for (const auto& dimension : quota->guaranteed) {
         if (dimension.of(victim.use) == 0) continue;
-        if (dimension.of(use) > dimension.amount) return false;
-        guaranteed = true;
+        uses_guarantee = true;
+        if (dimension.of(quota->use) <= dimension.amount) continue;  // the quota borrows none of it
+        if (!preceding) preceding = use_down_to(victim, taken);
+        if (dimension.of(*preceding) > dimension.amount) return false;
     }
-    return guaranteed;
+    return uses_guarantee;
 }
 
 bool Guarantees::protects(const Victim& victim, std::span<const VictimPtr> taken) const {
-    return job_.type() != model::kJobTypeSystem && !shares_quota(victim) && within_guarantee(victim, taken);
+    return job_.type() != model::kJobTypeSystem && !is_teammate(victim) && covers(victim, taken);
 }
 
-bool Guarantees::borrows(const Victim& victim, const QuotaDimensions& claimed,
-                         std::span<const VictimPtr> taken) const {
-    const auto holds = [&](const QuotaDimension& dimension) { return dimension.of(victim.use) > 0; };
+bool Guarantees::yields(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const {
+    if (claim.empty() || victim.standing.kind == WorkKind::System) return false;
+    if (is_teammate(victim)) return yields_to_own_service(victim, claim, taken);
+    const auto holds = [&](const ClaimedResource& one) { return one.dimension.of(victim.use) > 0; };
     // An isolated team must not be able to block a guaranteed GPU by taking its node's memory or ports.
-    const bool is_in_the_way =
-        std::ranges::any_of(claimed, holds) ||
-        (!claimed.empty() && isolation_of(state_, victim.first().brief.ns) != Isolation::Privileged);
-    return is_in_the_way && victim.first().job->type() != model::kJobTypeSystem && !shares_quota(victim) &&
-           !within_guarantee(victim, taken);
+    const bool is_in_the_way = std::ranges::any_of(claim, holds) ||
+                               isolation_of(state_, victim.first().brief.ns) != Isolation::Privileged;
+    return is_in_the_way && !covers(victim, taken);
+}
+
+bool Guarantees::yields_to_own_service(const Victim& victim, const Claim& claim,
+                                       std::span<const VictimPtr> taken) const {
+    // A team's service must not cost it work, nor overrule its priorities.
+    const bool may_displace = job_.type() == model::kJobTypeService &&
+                              victim.standing.kind == WorkKind::Requeueable &&
+                              victim.standing.priority <= job_.priority();
+    if (!may_displace) return false;
+    if (!covers(victim, taken)) return true;
+    // The replica takes its part of the guarantee from the work with the lowest standing.
+    const QuotaUse &all = quota_of(victim.first())->use, preceding = use_down_to(victim, taken);
+    return std::ranges::any_of(claim, [&](const ClaimedResource& one) {
+        const int64_t given_up_by_others = one.dimension.of(all) - one.dimension.of(preceding);
+        return one.dimension.of(victim.use) > 0 && given_up_by_others < one.excess;
+    });
+}
+
+int64_t Guarantees::min_run_time_end(const Victim& victim, int64_t waiting_since) const {
+    const auto& alloc = victim.first().brief;
+    const int64_t length =
+        quota_limit_in(state_, quota_name_of(state_, alloc.ns), job_.region()).min_run_time();
+    if (length == 0) return 0;
+    return (waiting_since == 0 ? alloc.create_time : std::min(alloc.create_time, waiting_since)) + length;
 }
 
 }  // namespace drover::server

@@ -1,20 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-// Quota guarantees. A job that fits within its quota's guarantee may preempt borrowers, and other quotas'
-// jobs cannot preempt it. Both follow from the same condition, so a victim cannot preempt its preemptor.
-// Pure.
+// Decides which running work a quota's guarantee covers, and which a claim may take.
+//
+// A guarantee goes to the quota's work in the order of its Standing. Work is covered if the quota's work of the
+// same or a higher standing fits within the guarantee; the rest borrows. Among equals, any may be taken until
+// the others fit, and the Evictor prefers the newest. If the oldest were exempt instead, a few of them on each
+// node would keep another team from ever claiming a whole one.
+//
+// A victim cannot take its capacity back, because the work that stays leaves it no claim. Pure.
 #pragma once
 #include <span>
 
 #include "server-lite/scheduler/quota/preempt.h"
-#include "server-lite/scheduler/quota/quota_dimension.h"
+#include "server-lite/scheduler/quota/quota_headroom.h"
 
 namespace drover::server {
 
-// Returns true if a gang or an allocation of the job fits within the unused part of its quota's guarantee.
-bool may_reclaim(const State& state, const model::Job& job);
+// Returns true if the guarantee covers one of the allocations or gangs that `blocked` waits to place.
+bool is_covered(const State& state, const model::Job& job, const model::Evaluation& blocked);
 
-// Tracks the usage of other quotas against their guarantees, while a plan for `job` preempts their
-// allocations.
+// Tracks the quotas' usage against their guarantees, while a plan for `job` evicts their allocations.
 class Guarantees {
  public:
     Guarantees(const State& state, const model::Job& job) : state_(state), job_(job) {}
@@ -23,22 +27,32 @@ class Guarantees {
     void count(const AllocRecord& record, int by);
 
     // In these two, `taken` are victims that have been chosen but not counted yet.
-    // Returns true if the victim is within its quota's guarantee. System jobs ignore this protection.
+    // Returns true if the job must not preempt the victim, because another quota's guarantee covers it. System
+    // jobs ignore this protection.
     bool protects(const Victim& victim, std::span<const VictimPtr> taken = {}) const;
-    // Returns true if the victim holds one of the `claimed` resources beyond its quota's guarantee, if any.
-    // In an isolated namespace, it need not hold one of them.
-    bool borrows(const Victim& victim, const QuotaDimensions& claimed,
-                 std::span<const VictimPtr> taken = {}) const;
+    // Returns true if the victim must give way to `claim`, once its minimum run time is over.
+    bool yields(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken = {}) const;
+
+    // Returns the end of the victim's minimum run time, or 0 if it has none. Work that was placed after the job
+    // began to wait must not prolong that wait. `waiting_since` is 0 if the job has not waited.
+    int64_t min_run_time_end(const Victim& victim, int64_t waiting_since) const;
+    bool is_teammate(const Victim& victim) const;
 
  private:
     struct Quota {
         QuotaDimensions guaranteed;
         QuotaUse use;
+        // The use of all work with this standing or a higher one. Needs a scan, so it is read on first use.
+        std::optional<std::map<Standing, QuotaUse>> down_to;
+        std::vector<std::pair<const AllocRecord*, int>> uncounted;  // changes that `down_to` lacks
     };
     // Returns null if the allocation's quota has no guarantee.
     Quota* quota_of(const AllocRecord& record) const;
-    bool shares_quota(const Victim& victim) const;
-    bool within_guarantee(const Victim& victim, std::span<const VictimPtr> taken) const;
+    // Returns the use of the victim's quota by work of at least its standing, apart from `taken`.
+    QuotaUse use_down_to(const Victim& victim, std::span<const VictimPtr> taken) const;
+    bool covers(const Victim& victim, std::span<const VictimPtr> taken) const;
+    bool yields_to_own_service(const Victim& victim, const Claim& claim,
+                               std::span<const VictimPtr> taken) const;
 
     const State& state_;
     const model::Job& job_;

@@ -60,10 +60,29 @@ QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_
 void QuotaHeadroom::add(const model::Allocation& placed, int times) {
     if (name_.empty()) return;
     const QuotaUse use(placed);
-    now_.add(use, times);
+    add_use(*job_, use, times);
     const auto previous = state_->alloc(placed.previous_allocation());
     for (size_t i = 0; i < limits_.size(); ++i)
         stopping_now_[i] -= times * shared_amount(limits_[i], previous.get(), limits_[i].of(use));
+}
+
+bool QuotaHeadroom::has_service_claims() const {
+    return has_guarantee() && job_->type() == model::kJobTypeService;
+}
+
+void QuotaHeadroom::add_use(const model::Job& of, const QuotaUse& use, int by) {
+    now_.add(use, by);
+    if (has_service_claims() && !model::runs_to_completion(of.type())) service_changes_.emplace_back(use, by);
+}
+
+const QuotaUse& QuotaHeadroom::service_use() const {
+    if (!service_use_) {
+        service_use_.emplace();
+        for (const auto& record : allocs_of_quota(*state_, name_))
+            if (!model::runs_to_completion(record->job->type())) service_use_->add(QuotaUse(*record->alloc));
+    }
+    for (const auto& [use, by] : std::exchange(service_changes_, {})) service_use_->add(use, by);
+    return *service_use_;
 }
 
 bool QuotaHeadroom::counts(const AllocRecord& record) const {
@@ -86,7 +105,7 @@ int64_t QuotaHeadroom::shared_amount(const QuotaDimension& limit, const AllocRec
 void QuotaHeadroom::count(const AllocRecord& record, int by) {
     if (!counts(record)) return;
     const QuotaUse use(*record.alloc);
-    now_.add(use, by);
+    add_use(*record.job, use, by);
     if (!takes_time_to_stop(record)) return;
     for (size_t i = 0; i < limits_.size(); ++i) stopping_now_[i] -= by * limits_[i].of(use);
 }
@@ -107,7 +126,7 @@ void QuotaHeadroom::vacate_stopping() {
 void QuotaHeadroom::vacate(const AllocRecord& record) {
     if (!counts(record)) return;
     const QuotaUse use(*record.alloc);
-    now_.add(use, -1);
+    add_use(*record.job, use, -1);
     before_.add(use, -1);
     vacated_.insert(&record);
 }
@@ -188,14 +207,19 @@ bool QuotaHeadroom::never_fits(const QuotaDemand& demand) const {
     return std::ranges::any_of(limits_, [&](const auto& limit) { return demand.of(limit) > limit.amount; });
 }
 
-QuotaDimensions QuotaHeadroom::claim(const QuotaDemand& demand) const {
-    QuotaDimensions out;
+Claim QuotaHeadroom::claim(const QuotaDemand& demand) const {
+    Claim out;
     for (size_t i = 0; i < guaranteed_.size(); ++i) {
         const auto& guarantee = guaranteed_[i];
         const int64_t wanted = demand.of(guarantee, now_);
         if (wanted == 0 && demand.of(guarantee) == 0) continue;
-        if (guarantee.of(now_) + reserved_guarantees_[i].held + wanted > guarantee.amount) return {};
-        out.push_back(guarantee);
+        const int64_t excess = guarantee.of(now_) + wanted - guarantee.amount;
+        const int64_t held = reserved_guarantees_[i].held;
+        const auto fits_beside = [&](const QuotaUse& use) {
+            return guarantee.of(use) + demand.of(guarantee, use) + held <= guarantee.amount;
+        };
+        if (excess + held > 0 && !(has_service_claims() && fits_beside(service_use()))) return {};
+        out.push_back({guarantee, excess});
     }
     return out;
 }
@@ -232,9 +256,10 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     if (headroom.name() != eval.quota_limit_reached() ||
         std::ranges::any_of(state.job_allocs(job.namespace_(), job.id()), unfinished))
         return false;
-    // So does one that may free quota by preemption, or whose message names a limit that has changed.
-    if (may_preempt(state.config(), job.type()) ||
-        state.quotas.get(headroom.name())->modify_index() > eval.snapshot_index())
+    // So does one that may free quota by eviction, or whose message names a limit that has changed.
+    const bool may_evict = may_preempt(state.config(), job.type()) ||
+                           (job.type() == model::kJobTypeService && headroom.has_guarantee());
+    if (may_evict || state.quotas.get(headroom.name())->modify_index() > eval.snapshot_index())
         return false;
     const auto all_lack = [&] {
         return std::all_of(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),

@@ -14,6 +14,15 @@
 
 namespace drover::server {
 
+// A guaranteed resource that a request needs.
+struct ClaimedResource {
+    QuotaDimension dimension;
+    // By how much the quota exceeds the guarantee with the request. It is positive only for a service, which
+    // takes over a part of the guarantee from the quota's batch work.
+    int64_t excess = 0;
+};
+using Claim = std::vector<ClaimedResource>;  // empty if the guarantee does not cover the request
+
 class QuotaHeadroom {
  public:
     QuotaHeadroom(const State& state, const model::Job& job);
@@ -38,8 +47,8 @@ class QuotaHeadroom {
     // Returns true if `demand` would exceed a limit even if the quota were unused.
     bool never_fits(const QuotaDemand& demand) const;
     // Returns the guaranteed resources that `demand` needs, or none if it exceeds the guarantee of any of
-    // them.
-    QuotaDimensions claim(const QuotaDemand& demand) const;
+    // them. A service gets what the quota's other services leave, and batch work what all running work leaves.
+    Claim claim(const QuotaDemand& demand) const;
 
  private:
     // How much more than now the quota will use when one of its reservations begins.
@@ -51,6 +60,10 @@ class QuotaHeadroom {
     void add_reserved_shortages(const QuotaDemand& demand, std::vector<std::string>& out) const;
     bool counts(const AllocRecord& record) const;
     void count(const AllocRecord& record, int by);
+    void add_use(const model::Job& of, const QuotaUse& use, int by);
+    bool has_service_claims() const;
+    // Returns the part of `now_` that service and system jobs use.
+    const QuotaUse& service_use() const;
     bool takes_time_to_stop(const AllocRecord& record) const;
     // Returns the part of a replacement's amount that `previous`, which may be null, already covers.
     int64_t shared_amount(const QuotaDimension& limit, const AllocRecord* previous, int64_t amount) const;
@@ -63,6 +76,8 @@ class QuotaHeadroom {
     // For each of limits_, what stopping allocations use beyond their replacements.
     std::vector<int64_t> stopping_before_, stopping_now_;
     std::set<const AllocRecord*> vacated_;
+    mutable std::optional<QuotaUse> service_use_;                    // needs a scan, so it is read on first use
+    mutable std::vector<std::pair<QuotaUse, int>> service_changes_;  // that `service_use_` lacks
     std::vector<int64_t> reserved_;                       // for each of limits_
     std::vector<ReservedGuarantee> reserved_guarantees_;  // for each of guaranteed_
 };

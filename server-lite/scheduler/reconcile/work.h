@@ -43,6 +43,7 @@ struct Work {
     const PrefetchGate* prefetch = nullptr;    // always set by schedule()
     bool earlier_version_blocked = false;      // its constraints are unknown to `placer`
     std::span<const std::string> silent_nodes = {};
+    const model::QueueContext* queue = &model::QueueContext::default_instance();
 };
 
 // Also adds what it preempts to the plan.

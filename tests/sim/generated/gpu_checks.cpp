@@ -210,6 +210,12 @@ void GpuChecks::check_eviction(const GpuView& after, const Unit& victim, const A
         };
         cluster_.ledger.check("no other team evicts covered work", !held_throughout(is_covered),
                               fmt::format("{} evicts {}", by->brief.name, victim.name()));
+        const auto was_needed = [&](const Unit& lost) {
+            return lost.team() == victim.team() && !after.unit_of(lost.allocs[0]->brief.id) &&
+                   after.count_gpus_down_to(victim) + std::ssize(lost.gpus) > after.quota(victim.team()).guarantee;
+        };
+        cluster_.ledger.check("only a team's last victim takes it below its guarantee",
+                              std::ranges::any_of(history_.back().units, was_needed), victim.name());
     }
     // All victims of one allocation get the same reason, even those that it preempts by priority.
     if (evicted.brief.stop_reason != model::STOP_QUOTA_RECLAIMED ||

@@ -196,9 +196,12 @@ std::set<const Unit*> GpuView::uncovered(const std::string& team, const UnitFilt
     return out;
 }
 
+int64_t GpuView::count_gpus_down_to(const Unit& unit) const {
+    return count_gpus([&](const Unit& other) { return other.team() == unit.team() && !unit.precedes(other); });
+}
+
 bool GpuView::is_covered(const Unit& unit, int64_t claimed) const {
-    const auto is_elsewhere = [&](const Unit& other) { return !overlap(other.gpus, unit.gpus); };
-    return !uncovered(unit.team(), is_elsewhere, claimed).contains(&unit);
+    return count_gpus_down_to(unit) + claimed <= quota(unit.team()).guarantee;
 }
 
 bool GpuView::is_uncovered(const Unit& unit) const {

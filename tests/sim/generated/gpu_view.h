@@ -21,6 +21,9 @@ struct Unit {
     const std::string& team() const { return job().namespace_(); }
     std::string name() const { return std::string(allocs.front()->brief.name); }
     bool is_batch() const { return kind >= Kind::NotRequeueable; }
+    bool precedes(const Unit& other) const {
+        return std::pair(kind, -job().priority()) < std::pair(other.kind, -other.job().priority());
+    }
 
     Kind kind = Kind::System;
     std::vector<AllocPtr> allocs;
@@ -60,9 +63,11 @@ class GpuView {
     // it. The order within one plan is unspecified, so the units that `goes_first` selects lead there.
     std::set<const Unit*> uncovered(const std::string& team, const UnitFilter& goes_first,
                                     int64_t claimed = 0) const;
-    // These two hold whatever that order is.
+    bool is_uncovered(const Unit& unit) const;  // whatever that order is
+    // Counts the GPUs of the team's units that `unit` does not precede.
+    int64_t count_gpus_down_to(const Unit& unit) const;
+    // Returns true if it is covered together with all its equals, so that no newer one can take its place.
     bool is_covered(const Unit& unit, int64_t claimed = 0) const;
-    bool is_uncovered(const Unit& unit) const;
 
     bool covers(const GpuRequest& request) const;
     bool is_within_limit(const GpuRequest& request) const;
