@@ -426,7 +426,10 @@ void StateWriter::count_deployment(const AllocRecord* before, const AllocRecord&
         if (status.canary()) group.add_placed_canaries(std::string(alloc.id));
         // The successor of one that was healthy has its whole time, however long ago the last progress was.
         const bool was_done = group.healthy_allocs() >= wanted_healthy(group);
-        if (deadline > 0 && (group.require_progress_by() == 0 || was_done))
+        // So has a replica of a proven version, which may have waited for capacity, unless it is a retry.
+        const bool may_have_waited = has(s_, Feature::CapacityWait) && group.healthy_allocs() > 0 &&
+                                     after.alloc->reschedule_tracker().events().empty();
+        if (deadline > 0 && (group.require_progress_by() == 0 || was_done || may_have_waited))
             group.set_require_progress_by(time_ + deadline);
     }
     if (was != is) {

@@ -14,6 +14,7 @@
 #include "server-lite/scheduler/reconcile/fallback.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/serving/canaries.h"
+#include "server-lite/serving/capacity_wait.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
@@ -89,6 +90,14 @@ bool awaits_progress(const State& state, const model::Deployment& deployment, co
         return record->alloc.task_group() == name && !is_leftover(*record, *job) &&
                (!record->brief.terminal() || lacks_successor(*record->alloc));
     });
+}
+
+// Returns true if the group's tasks have been healthy, in this deployment or in a version with other counts.
+bool is_proven(const State& state, const model::Deployment& deployment, const std::string& name) {
+    if (deployment.task_groups().at(name).healthy_allocs() > 0) return true;
+    const auto job = state.job(deployment.namespace_(), deployment.job_id());
+    const auto good = job ? Fallback(state, job).good_version(name) : nullptr;
+    return good && !model::spec_changed(without_counts(*good), without_counts(*job));
 }
 
 // Until when the group must have made progress. What its last step became while the server was away or slept,
@@ -208,11 +217,28 @@ void DeploymentWatcher::watch_budget(const std::string& id) {
     write(std::move(command), "advance deployment", id);
 }
 
+int64_t DeploymentWatcher::due_at(const State& state, const model::Deployment& deployment,
+                                  const std::string& name, Seen& seen) {
+    const auto& group = deployment.task_groups().at(name);
+    const int64_t now = replica_.runtime.unix_now();
+    if (!awaits_progress(state, deployment, name, group, now)) return INT64_MAX;
+    // The deadline begins again when a wait for capacity ends. Nothing reports the end, which may be no more
+    // than the start of an image pull, so the first look that finds it counts.
+    auto& wait = seen.capacity_waits[name];
+    const bool waits = waits_only_for_capacity(state, deployment, name) &&
+                       is_proven(state, deployment, name) &&
+                       !update_outlook(state, deployment, name, now).refusal;
+    if (std::exchange(wait.lasts, waits) || waits) wait.seen_at = now;
+    const int64_t due = deadline(term_, awake_.since(), deployment, group);
+    if (wait.seen_at == 0 || wait.seen_at > now) return due;
+    const int64_t length = std::clamp(group.progress_deadline(), kSecond, INT64_MAX - 1 - now);
+    return std::max(due, wait.seen_at + length);
+}
+
 void DeploymentWatcher::arm(const State& state, const model::Deployment& deployment, Seen& seen) {
     int64_t due = INT64_MAX;
     for (const auto& [name, group] : deployment.task_groups())
-        if (awaits_progress(state, deployment, name, group, replica_.runtime.unix_now()))
-            due = std::min(due, deadline(term_, awake_.since(), deployment, group));
+        due = std::min(due, due_at(state, deployment, name, seen));
     if (seen.timer != 0) term_.cancel(seen.timer);
     seen.timer = 0;
     if (due == INT64_MAX || deployment.status() == model::kDeploymentPaused) return;
@@ -229,8 +255,7 @@ void DeploymentWatcher::overdue(const std::string& id) {
         !model::deployment_active(deployment->status()) || deployment->status() == model::kDeploymentPaused)
         return;
     for (const auto& [name, group] : deployment->task_groups())
-        if (awaits_progress(*state, *deployment, name, group, replica_.runtime.unix_now()) &&
-            deadline(term_, awake_.since(), *deployment, group) <= replica_.runtime.unix_now()) {
+        if (due_at(*state, *deployment, name, found->second) <= replica_.runtime.unix_now()) {
             found->second.failing = true;
             return fail(*state, *deployment, "Failed due to progress deadline", name);
         }

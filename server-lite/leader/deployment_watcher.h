@@ -25,12 +25,17 @@ class DeploymentWatcher final : public Duty {
     void overdue(const std::string& deployment_id);
     // Evaluates the job when the stop budget allows a step. A check, a restart or time alone can free it.
     void watch_budget(const std::string& id);
+    struct CapacityWait {
+        bool lasts = false;
+        int64_t seen_at = 0;  // when it was last seen, or first seen to have ended
+    };
     struct Seen {
         int64_t healthy = -1;
         std::set<std::string> rescheduled;  // unhealthy allocations that may be replaced
         uint64_t timer = 0;
         bool failing = false;
         bool promoting = false;
+        std::map<std::string, CapacityWait> capacity_waits;  // by group
         std::map<std::string, int64_t>
             offered_steps;  // by group: its placements when watch_budget() evaluated it
     };
@@ -39,6 +44,9 @@ class DeploymentWatcher final : public Duty {
               std::string_view group);
     void write(cmd::Command command, std::string_view what, const std::string& deployment_id);
     void forget(const std::string& deployment_id);  // under the lock
+    // Returns when the group fails unless it makes progress, or INT64_MAX.
+    int64_t due_at(const State& state, const model::Deployment& deployment, const std::string& name,
+                   Seen& seen);
     void arm(const State& state, const model::Deployment& deployment, Seen& seen);
 
     SuspendDetector& awake_;

@@ -2,6 +2,7 @@
 drover_server_module(
   SRCS
     canaries.cpp
+    capacity_wait.cpp
     drains.cpp
     service_replicas.cpp
     serving.cpp

@@ -11,6 +11,7 @@
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/write_result.h"
 #include "server-lite/scheduler/reconcile/fallback.h"
+#include "server-lite/serving/capacity_wait.h"
 
 namespace drover::server {
 namespace {
@@ -35,7 +36,7 @@ Result<cmd::JobUpsert> with_count(const Replica& replica, const State& state, co
         return make_error(Code::InvalidArgument, "scaling action should not contain count if error is true");
     if (job.stop()) return make_error(Code::InvalidArgument, "job {:?} is stopped: run it first", job.id());
     const auto latest = state.latest_deployment(job.namespace_(), job.id());
-    if (latest && model::deployment_active(latest->status()))
+    if (latest && model::deployment_active(latest->status()) && !only_adds_waiting_replicas(state, *latest))
         return make_error(Code::FailedPrecondition, "job scaling blocked due to active deployment");
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = job;
