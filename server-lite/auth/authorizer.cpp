@@ -150,7 +150,8 @@ bool Authorizer::allows_node(const model::Node& node, const Message& request) co
     if (method_ == "Node.List" || method_ == "Node.Allocations") return true;
     if (node_.get(request) != node.id()) return false;
     const auto* drain = dynamic_cast<const cluster::NodeUpdateDrainRequest*>(&request);
-    return drain ? drain->has_drain_spec() : method_ == "Node.Get";
+    return drain ? drain->has_drain_spec() && drain->start_at() == 0 && drain->duration() == 0
+                 : method_ == "Node.Get";
 }
 
 }  // namespace drover::server

@@ -350,7 +350,9 @@ void BatchQueue::reorder(const State& state) {
 }
 
 bool BatchQueue::is_outdated(const Waiting& waiting, const State& state) const {
+    const int64_t expires_at = waiting.forecast->expires_at();
     return now_ - waiting.forecast->made_at() >= kForecastLifetimeNs ||
+           (expires_at != 0 && now_ >= expires_at) ||
            waiting.basis != forecast_basis(*waiting.forecast, state);
 }
 

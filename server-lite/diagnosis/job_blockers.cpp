@@ -136,6 +136,8 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
         if (metric.dimension_exhausted().contains(kNodeCheckFails))
             return as("capacity", "waiting for a node whose check fails; see drover health");
     }
+    if (forecast.outcome() == model::Forecast::FITS && !forecast.description().empty())
+        return as("nodes", forecast.description());
     switch (forecast.outcome()) {
         case model::Forecast::NEVER_FITS:
             return as("never-fits", forecast.description());

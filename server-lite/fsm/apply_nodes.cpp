@@ -32,6 +32,7 @@ void CommandRules::lose_stopping(StateWriter& w, const AllocPtr& record) const {
 Status node_upsert(StateWriter& w, const cmd::NodeUpsert& command) {
     model::Node node = command.node();
     for (auto& [name, volume] : *node.mutable_host_volumes()) volume.set_name(name);
+    node.clear_maintenance();
     const auto existing = w.state().node(node.id());
     if (existing) {
         if (!existing->secret_id().empty() && existing->secret_id() != node.secret_id())
@@ -40,6 +41,7 @@ Status node_upsert(StateWriter& w, const cmd::NodeUpsert& command) {
         node.set_scheduling_eligibility(existing->scheduling_eligibility());
         if (existing->has_drain_strategy()) *node.mutable_drain_strategy() = existing->drain_strategy();
         if (existing->has_last_drain()) *node.mutable_last_drain() = existing->last_drain();
+        if (existing->has_maintenance()) *node.mutable_maintenance() = existing->maintenance();
         node.set_drain(existing->drain());
         node.set_last_alloc_update_index(existing->last_alloc_update_index());
         node.set_last_missed_heartbeat_index(existing->last_missed_heartbeat_index());
@@ -95,7 +97,19 @@ Status node_drain(StateWriter& w, const cmd::NodeDrain& command) {
                 return make_error(Code::FailedPrecondition,
                                   "allocation {} was placed on node {} in the meantime", record->alloc->id(),
                                   command.node_id());
+    if (command.node_modify_index() != 0 && command.node_modify_index() != existing->modify_index())
+        return make_error(Code::Aborted, "node {} has changed in the meantime", command.node_id());
     auto node = *existing;
+    if (command.maintenance().start_at() != 0)
+        *node.mutable_maintenance() = command.maintenance();
+    else if (!command.completed())
+        node.clear_maintenance();
+    const bool only_announces = command.has_maintenance() && !command.has_strategy();
+    if (only_announces) {
+        add_event(node, command.event(), w.index());
+        w.put_node(std::move(node));
+        return {};
+    }
     auto& last = *node.mutable_last_drain();
     last.set_updated_at(w.time());
     if (command.has_strategy()) {

@@ -467,6 +467,12 @@ void StateWriter::put_node(model::Node node) {
     auto before = s_.node(node.id());
     node.set_create_index(before ? before->create_index() : index_);
     node.set_modify_index(index_);
+    if (node_ready(node)) {
+        node.clear_unavailable_since();
+        if (!node.maintenance().has_drain_spec()) node.clear_maintenance();  // it is over
+    } else if (has(s_, Feature::Maintenance)) {
+        node.set_unavailable_since(before && !node_ready(*before) ? before->unavailable_since() : time_);
+    }
     if (node.status() == model::kNodeStatusDown || node.status() == model::kNodeStatusDisconnected)
         remove_services(ServiceRegistrations::ByNode, node.id());
     put<Nodes>(freeze(std::move(node)));

@@ -7,6 +7,7 @@ drover_server_module(
     csi_attacher.cpp
     csi_calls.cpp
     deployment_watcher.cpp
+    drain_starter.cpp
     drainer.cpp
     effects.cpp
     eval_runner.cpp

@@ -12,6 +12,7 @@
 #include "server-lite/leader/csi_attacher.h"
 #include "server-lite/leader/csi_calls.h"
 #include "server-lite/leader/deployment_watcher.h"
+#include "server-lite/leader/drain_starter.h"
 #include "server-lite/leader/drainer.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/leader/federation_watcher.h"
@@ -104,6 +105,7 @@ class Leader final : public Term {
     DeploymentWatcher deployments{*this, deps_.awake};
     PrefetchWatcher prefetches{*this};
     Drainer drainer{*this, deps_.awake};
+    DrainStarter drain_starter{*this};
     RollingRestart restarts{*this};
     Janitor janitor{*this};
     RestoreWatcher restores{*this, deps_.elected};
@@ -118,11 +120,11 @@ class Leader final : public Term {
     FederationWatcher federation{*this, deps_.membership, deps_.cluster};
 
  private:
-    const std::array<Duty*, 25> duties_{&bootstrapper, &plans,      &evaluations, &workers,      &heartbeats,
-                                        &locks,        &keys,       &signer,      &deployments,  &drainer,
-                                        &restarts,     &janitor,    &periodic,    &health,       &replicator,
-                                        &multiregion,  &tracer,     &csi_calls,   &csi_attacher, &upgrades,
-                                        &ca,           &prefetches, &restores,    &machines,     &federation};
+    const std::array<Duty*, 26> duties_{
+        &bootstrapper, &plans,       &evaluations, &workers,    &heartbeats,   &locks,    &keys,
+        &signer,       &deployments, &drainer,     &restarts,   &janitor,      &periodic, &health,
+        &replicator,   &multiregion, &tracer,      &csi_calls,  &csi_attacher, &upgrades, &ca,
+        &prefetches,   &restores,    &machines,    &federation, &drain_starter};
 };
 
 // Given a function that returns the current Leader, builds a function that returns that Leader's member

@@ -6,6 +6,7 @@
 #include "base/contain.h"
 #include "base/error_reason.h"
 #include "proto/agent/config.pb.h"
+#include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/home.pb.h"
 #include "proto/cluster/policy.pb.h"
 #include "rpc/server_channel.h"
@@ -15,6 +16,7 @@
 #include "server-lite/rpc/nomad_writes.h"
 #include "server-lite/rpc/request_expiry.h"
 #include "server-lite/runtime/shutdown_error.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/log_identity.h"
 #include "server-lite/telemetry/server_metrics.h"
 
@@ -224,6 +226,13 @@ void RpcRouter::route(const CallPtr& rpc) {
     // The known leader may be this server, elected but not yet ready.
     const bool elsewhere =
         standing.leader && standing.leader->id != standing.id && !standing.leader->address.empty();
+    // An older leader would ignore the start of an announced drain, and begin it at once.
+    if (const auto* drain = dynamic_cast<const cluster::NodeUpdateDrainRequest*>(rpc->request.get());
+        elsewhere && drain && drain->start_at() != 0 &&
+        !has(*replica_.store.snapshot(), Feature::Maintenance))
+        return rpc->done(make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
+                                    "an announced drain needs feature level {}: upgrade all servers",
+                                    level_of(Feature::Maintenance)));
     if (elsewhere && rpc->hops < kHopsMax) return forward(rpc, standing.leader->address);
     retry_later(rpc, no_leader_error());
 }

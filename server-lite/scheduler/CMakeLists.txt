@@ -9,6 +9,7 @@ drover_server_module(LIBS re2
     node_outlook.cpp
     oversize.cpp
     placement_obstacles.cpp
+    repairs.cpp
     scheduler.cpp
     schedulers.cpp
     system.cpp
@@ -24,6 +25,7 @@ drover_server_module(LIBS re2
     hardware/node_cache.cpp
     hardware/version.cpp
     place/assign.cpp
+    place/availability.cpp
     place/avoided_nodes.cpp
     place/candidate_nodes.cpp
     place/device_chooser.cpp

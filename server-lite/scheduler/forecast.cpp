@@ -5,17 +5,20 @@
 #include <numeric>
 
 #include "base/clock.h"
+#include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/scheduler/forecast_quota.h"
 #include "server-lite/scheduler/hardware/amounts.h"
 #include "server-lite/scheduler/hardware/node_cache.h"
 #include "server-lite/scheduler/node_outlook.h"
 #include "server-lite/scheduler/oversize.h"
+#include "server-lite/scheduler/place/availability.h"
 #include "server-lite/scheduler/place/avoided_nodes.h"
 #include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/scheduler/quota/preempt.h"
 #include "server-lite/scheduler/quota/quota_guarantee.h"
 #include "server-lite/scheduler/quota/reservation.h"
+#include "server-lite/scheduler/repairs.h"
 
 namespace drover::server {
 namespace {
@@ -26,8 +29,14 @@ constexpr int64_t kPinnedMinNs = kHour;
 
 class Forecaster {
  public:
-    Forecaster(const ScheduleInput& input, const model::Job& job)
-        : input_(input), state_(*input.state), queue_(*input.queue), job_(job), now_(input.now) {
+    // `counts_on_absent`: also uses absent nodes without an announced end that the job has not reserved yet.
+    Forecaster(const ScheduleInput& input, const model::Job& job, bool counts_on_absent = false)
+        : input_(input),
+          state_(*input.state),
+          queue_(*input.queue),
+          job_(job),
+          now_(input.now),
+          counts_on_absent_(counts_on_absent) {
         out_.set_namespace_(job.namespace_());
         out_.set_job_id(job.id());
         out_.set_made_at(now_);
@@ -54,8 +63,13 @@ class Forecaster {
             now_ < queue_.previous().pinned_until() &&
             search(static_cast<size_t>(std::ranges::count(nodes_, true, &Candidate::previous)));
         const size_t few = std::min(nodes_.size(), kForecastNodes + wanted_);
-        if (!pinned && !search(few) && (few == nodes_.size() || !search(nodes_.size()))) explain_failure();
+        if (!pinned && !search(few) && (few == nodes_.size() || !search(nodes_.size()))) {
+            // An absent node looks empty, but may be gone for good. So it is the last resort.
+            if (left_out_absent_) return Forecaster(input_, job_, true).run(failed);
+            explain_failure();
+        }
         if (out_.outcome() != model::Forecast::FITS) return out_;
+        note_unavailable_nodes();
         // A namespace at its limit must not hold idle nodes too. Nodes that the job once had to wait for stay
         // reserved, or it could wait for nodes and for quota in turn for ever.
         if (quota_decides_ && reserved_nodes(queue_.previous()).empty())
@@ -81,7 +95,8 @@ class Forecaster {
         const model::Node* node;
         const Hardware* hardware;
         const NodeUsage* usage;
-        bool previous;                                   // the job's current reservation includes it
+        bool previous;  // the job's current reservation includes it
+        Availability availability;
         std::vector<Ending> endings = {};                // earliest first
         int64_t usable_at = kNeverEnds;                  // a lower bound
         bool full_now = false;                           // even without reservations
@@ -131,18 +146,24 @@ class Forecaster {
                 const auto& node = *cache_->entries[i].node;
                 auto& known = kinds[cache_->entries[i].kind];
                 if (!known || !by_kind)
-                    known = in_pool(job_, node) && node_ready(node) && in_datacenters(job_, node) &&
-                            feasibility.reason(node).empty();
+                    known =
+                        in_pool(job_, node) && in_datacenters(job_, node) && feasibility.reason(node).empty();
                 if (*known) feasible[i] = true;
             }
         }
         std::set<std::string_view> previous;
         for (const auto& placed : queue_.previous().placements()) previous.insert(placed.node_id());
-        for (size_t i = 0; i < feasible.size(); ++i)
-            if (const auto& entry = cache_->entries[i];
-                feasible[i] && entry.available.exhausted_by(need_.plain).empty())
+        for (size_t i = 0; i < feasible.size(); ++i) {
+            const auto& entry = cache_->entries[i];
+            if (!feasible[i] || !entry.available.exhausted_by(need_.plain).empty()) continue;
+            const auto availability = availability_of(*entry.node, now_);
+            if (drain_rule_.first_start(availability, now_) == kNeverEnds) continue;
+            if (availability.assumed && !counts_on_absent_ && !previous.contains(entry.id))
+                left_out_absent_ = true;
+            else
                 nodes_.push_back({entry.node.get(), entry.hardware.get(), &state_.usage_of(entry.id),
-                                  previous.contains(entry.id)});
+                                  previous.contains(entry.id), availability});
+        }
         for (auto& candidate : nodes_) candidate.full_now = is_full_now(candidate);
         std::ranges::stable_sort(
             nodes_, {}, [](const Candidate& one) { return std::pair(!one.previous, one.usage->allocs); });
@@ -199,7 +220,8 @@ class Forecaster {
     void read_endings(Candidate& candidate) const {
         state_.allocs.each_in(Allocs::ByNode, candidate.node->id(), [&](const AllocPtr& record) {
             if (holds_resources(*record) && !is_fellow_member(*record))
-                candidate.endings.push_back(ending_of(record));
+                candidate.endings.push_back(
+                    {end_on_node(*candidate.node, *record, ending_of(record).end), record.get()});
         });
         std::ranges::sort(candidate.endings, {}, [](const Ending& one) { return one.end.time; });
         candidate.outlook.reset();
@@ -228,6 +250,8 @@ class Forecaster {
             auto next = candidate.endings.begin();
             for (size_t count = 0; count < wanted_;) {
                 if (free.covers(need_, static_cast<int64_t>(count) + 1)) {
+                    time = drain_rule_.first_start(candidate.availability, time);
+                    if (time == kNeverEnds) break;
                     if (count++ == 0) candidate.usable_at = time;
                     slots.push_back(time);
                     continue;
@@ -267,6 +291,7 @@ class Forecaster {
         NodeIds relevant = own_nodes_;
         for (auto& candidate : nodes_) {
             if (candidate.usable_at > time && candidate.full_now) continue;
+            if (!drain_rule_.allows(candidate.availability, time)) continue;
             const auto& outlook = outlook_of(candidate);
             const int64_t most = std::max<int64_t>(1, wanted - found);
             int64_t count = 0;
@@ -287,7 +312,12 @@ class Forecaster {
             return only && (out_.quota().empty() || one->quota() != out_.quota()) &&
                    std::ranges::all_of(one->placements(), is_left_out, &model::Allocation::node_id);
         });
+        FutureStart future{time};
+        for (const auto& candidate : nodes_)
+            if (is_away(candidate) && candidate.availability.away_until <= time)
+                future.returned_nodes.insert(candidate.node->id());
         ScheduleInput input = input_;
+        input.future = &future;
         input.queue = nullptr;
         input.contended = false;
         input.placements_max = 1;  // a gang is still placed whole
@@ -320,8 +350,10 @@ class Forecaster {
         const auto add = [&](ExpectedEnd end) {
             if (end.time > times[0] && end.time != kNeverEnds) times.push_back(end.time);
         };
-        for (const auto& candidate : nodes_)
+        for (const auto& candidate : nodes_) {
+            add({candidate.availability.away_until});
             for (const auto& ending : candidate.endings) add(ending.end);
+        }
         for (const auto& ending : quota_.endings) add(ending.end);
         for (const auto& reservation : queue_.reservations()) add(expected_end(reservation));
         std::ranges::sort(times);
@@ -369,6 +401,21 @@ class Forecaster {
         }));
         if ((quota_decides_ || reclaims_) && quota_relies_on_estimate(time)) out_.set_estimated(true);
         return true;
+    }
+
+    bool is_away(const Candidate& candidate) const { return candidate.availability.away_from <= now_; }
+
+    // Names a node whose return decides the start, or that has capacity but drains too soon for the job.
+    void note_unavailable_nodes() {
+        for (const auto& candidate : nodes_) {
+            if (drain_rule_.allows(candidate.availability, now_)) continue;
+            const int64_t back = candidate.availability.away_until;
+            const bool awaited = reserves_node(out_, candidate.node->id());
+            if (awaited && (out_.expires_at() == 0 || back < out_.expires_at())) out_.set_expires_at(back);
+            const bool idles = !is_away(candidate) && !candidate.full_now;
+            if ((awaited && back == out_.start()) || (idles && out_.description().empty()))
+                out_.set_description(describe_outage(*candidate.node, now_));
+        }
     }
 
     bool quota_relies_on_estimate(int64_t start) const {
@@ -419,12 +466,10 @@ class Forecaster {
             if (failures.empty() || exceeds_quota(on_empty_nodes.eval) ||
                 waits_for_quota_alone(on_empty_nodes.eval))
                 return;
-            // Neither the release of a CSI volume's claims nor the return of a host volume or node is
-            // simulated.
+            // Neither the release of a CSI volume's claims nor the return of a host volume is simulated.
             for (const auto& [group, metric] : failures)
                 if (metric.constraint_filtered().contains(std::string(kNoCsiVolumes)) ||
-                    metric.dimension_exhausted().contains(std::string(kVolumeFault)) ||
-                    metric.dimension_exhausted().contains(kNodeCheckFails))
+                    metric.dimension_exhausted().contains(std::string(kVolumeFault)))
                     return;
         }
         out_.set_outcome(model::Forecast::NEVER_FITS);
@@ -462,6 +507,9 @@ class Forecaster {
     const model::QueueContext& queue_;
     const model::Job& job_;
     const int64_t now_;
+    const bool counts_on_absent_;
+    bool left_out_absent_ = false;
+    const DrainRule drain_rule_{job_, state_.job_allocs(job_.namespace_(), job_.id())};
     const std::shared_ptr<const NodeCache> cache_ = node_cache_of(state_);
     const Victims victims_{state_};
     const Guarantees guarantees_{state_, job_};
@@ -483,6 +531,33 @@ class Forecaster {
     model::Forecast out_;
 };
 
+// Returns the repair or timeout that can change a job's hopeless outcome, or an empty string.
+std::string awaited_change(const ScheduleInput& input, const model::Job& job, const model::Evaluation& failed,
+                           model::Forecast::Outcome outcome) {
+    if (auto repaired = repair_nodes(*input.state, job, input.now); !repaired.nodes.empty()) {
+        const model::QueueContext alone;
+        ScheduleInput then = input;
+        then.state = std::make_shared<const State>(std::move(repaired.state));
+        then.queue = &alone;
+        const auto forecast = Forecaster(then, job).run(failed);
+        const auto used = std::ranges::find_if(
+            repaired.nodes, [&](const NodePtr& node) { return reserves_node(forecast, node->id()); });
+        if (forecast.outcome() != outcome && forecast.outcome() != model::Forecast::NEVER_FITS)
+            return describe_outage(used != repaired.nodes.end() ? **used : *repaired.nodes[0], input.now);
+    }
+    // The running members of a gang tie it to their nodes and their topology domain only for a while.
+    const auto awaits_member = [&](const AllocPtr& record) {
+        const auto& group = record->alloc->task_group();
+        return holds_resources(*record) && !record->brief.server_terminal &&
+               record->job->version() == job.version() && failed.failed_tg_allocs().contains(group) &&
+               model::recovers_together(job, group);
+    };
+    return std::ranges::any_of(input.state->job_allocs(job.namespace_(), job.id()), awaits_member)
+               ? "no node can replace its missing member, so the whole gang requeues after its "
+                 "recovery_timeout"
+               : "";
+}
+
 }  // namespace
 
 model::Forecast quota_forecast(const model::Evaluation& failed) {
@@ -498,7 +573,14 @@ model::Forecast quota_forecast(const model::Evaluation& failed) {
 
 model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
                               const model::Evaluation& failed) {
-    return Forecaster(input, job).run(failed);
+    auto forecast = Forecaster(input, job).run(failed);
+    if (forecast.outcome() != model::Forecast::NEVER_FITS && forecast.outcome() != model::Forecast::SERVICES)
+        return forecast;
+    if (auto change = awaited_change(input, job, failed, forecast.outcome()); !change.empty()) {
+        forecast.set_outcome(model::Forecast::NODES);
+        forecast.set_description(std::move(change));
+    }
+    return forecast;
 }
 
 }  // namespace drover::server

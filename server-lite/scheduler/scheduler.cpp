@@ -301,8 +301,8 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
         plan.set_job_version(work.job->version());
         plan.set_job_create_index(work.job->create_index());
         if (!work.job->stop())
-            work.placer =
-                std::make_unique<Placer>(*input.state, *work.job, seeded, input.contended, input.now);
+            work.placer = std::make_unique<Placer>(*input.state, *work.job, seeded, input.contended,
+                                                   input.now, input.future);
     }
     if (work.placer) {
         const auto scheduler = scheduler_of(*work.job, input.schedulers);

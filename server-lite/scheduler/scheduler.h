@@ -33,6 +33,7 @@ struct ScheduleInput {
     const model::QueueContext* queue = nullptr;      // the reservations to respect, and the turn's limits
     std::function<void(Placer&)> prepare = nullptr;  // adjusts the placer before the scheduler runs
     std::vector<std::string> silent_nodes = {};  // they have missed heartbeats, so other nodes are preferred
+    const FutureStart* future = nullptr;         // for a forecast
 };
 
 // When a scheduler throws, the evaluation fails with what it said, and nothing else is done.

@@ -8,6 +8,16 @@
 
 namespace drover::server {
 
+model::DrainStrategy drain_strategy(const model::DrainSpec& spec, const model::Node& node, int64_t now) {
+    model::DrainStrategy strategy;
+    strategy.set_deadline(spec.deadline());
+    strategy.set_ignore_system_jobs(spec.ignore_system_jobs());
+    strategy.set_started_at(node.has_drain_strategy() ? node.drain_strategy().started_at() : now);
+    if (spec.deadline() != 0)  // below 0: at once
+        strategy.set_force_deadline(now + std::max<int64_t>(0, spec.deadline()));
+    return strategy;
+}
+
 bool drains_last(const AllocRecord& record) {
     return record.job->type() == model::kJobTypeSystem ||
            model::runs_csi_node_plugin(*record.job, record.alloc->task_group());

@@ -5,6 +5,9 @@
 
 namespace drover::server {
 
+// Returns the strategy with which the node drains from `now` on.
+model::DrainStrategy drain_strategy(const model::DrainSpec& spec, const model::Node& node, int64_t now);
+
 // Returns true if the allocation leaves after all others. A storage plugin does, to unmount their volumes.
 bool drains_last(const AllocRecord& record);
 // Returns true if the allocation has neither been stopped nor told to migrate.

@@ -25,6 +25,11 @@ std::string mib(int64_t value) {
     return format_bytes(static_cast<uint64_t>(std::max<int64_t>(value, 0)) * kMiB);
 }
 
+std::string maintenance_text(const model::Maintenance& maintenance) {
+    const auto end = maintenance.end_at() == 0 ? "" : " until " + format_time(maintenance.end_at());
+    return (maintenance.has_drain_spec() ? "from " : "since ") + format_time(maintenance.start_at()) + end;
+}
+
 class NodeView {
  public:
     NodeView(Invocation& in, api::Client& client) : in_(in), client_(client), extras_(client_for_extras(client)) {}
@@ -74,6 +79,8 @@ int NodeView::list() {
     if (verbose_) rows[0].insert(rows[0].end(), {"Address", "Version"});
     rows[0].insert(rows[0].end(), {"Drain", "Eligibility", "Status"});
     if (in_.on("allocs")) rows[0].push_back("Running Allocs");
+    const bool any_maintenance = std::ranges::any_of(*nodes, &model::NodeListStub::has_maintenance);
+    if (any_maintenance) rows[0].push_back("Maintenance");
     for (const auto& node : *nodes) {
         Row row = {limit_id(node.id(), length_), node.node_pool(), node.datacenter(), node.name(),
                    node.node_class()};
@@ -89,6 +96,8 @@ int NodeView::list() {
                 return a.client_status() == model::kAllocClientRunning;
             })));
         }
+        if (any_maintenance)
+            row.push_back(node.has_maintenance() ? maintenance_text(node.maintenance()) : "-");
         rows.push_back(std::move(row));
     }
     in_.io.line(table(rows));
@@ -122,6 +131,7 @@ void NodeView::show_basics() {
                        {"Status", node_.status()},
                        {"CSI Controllers", names(node_.csi_controller_plugins())},
                        {"CSI Drivers", names(node_.csi_node_plugins())}};
+    if (node_.has_maintenance()) pairs.emplace_back("Maintenance", maintenance_text(node_.maintenance()));
     if (node_.attributes().contains(model::kNodeCheckFailure))
         pairs.emplace_back("Check", "failing, so the node takes no new work; see drover health");
     if (auto attributes = node_.attributes(); attributes.contains("drover.version"))

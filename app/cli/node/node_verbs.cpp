@@ -150,6 +150,16 @@ int node_eligibility(Invocation& in) {
     return kExitOk;
 }
 
+// Reads an RFC 3339 time, or a duration from now.
+Result<int64_t> parse_drain_start(const std::string& text, int64_t now) {
+    if (const auto time = parse_rfc3339(text); time && *time > 0) return *time;
+    if (const auto delay = parse_duration(text); delay && *delay > 0 && *delay < INT64_MAX - now)
+        return (now + *delay) / kSecond * kSecond;
+    return make_error(Code::InvalidArgument,
+                      "-at must be a time such as 2030-01-31T22:00:00Z or a duration such as 8h, not {:?}",
+                      text);
+}
+
 int node_drain(Invocation& in) {
     int modes = (in.on("enable") || in.on("dry-run") ? 1 : 0) + (in.on("disable") ? 1 : 0) +
                 (in.on("monitor") ? 1 : 0);
@@ -160,6 +170,11 @@ int node_drain(Invocation& in) {
         return usage_error(in, "-deadline, -force and -no-deadline cannot be combined");
     if (in.given("deadline") && in.number("deadline") <= 0)
         return fail_text(in, "-deadline must be positive. To drain immediately, use -force");
+    if ((in.given("at") || in.given("for")) && !in.on("enable"))
+        return usage_error(in, "-at and -for need -enable");
+    if (in.given("for") && in.number("for") <= 0) return fail_text(in, "-for must be positive");
+    const auto start = in.given("at") ? parse_drain_start(in.text("at"), in.io.clock()) : Result<int64_t>(0);
+    if (!start) return fail_text(in, start.error().message());
     auto client = make_client(in);
     if (!client) return kExitError;
     auto id = chosen_node(in, *client);
@@ -194,8 +209,16 @@ int node_drain(Invocation& in) {
         auto equals = item.find('=');
         (*request.mutable_meta())[item.substr(0, equals)] = item.substr(equals + 1);
     }
+    request.set_start_at(*start);
+    if (in.given("for")) request.set_duration(in.number("for"));
+    if (const auto known = client->check_agent_knows(request); !known)
+        return fail(in, "Error updating drain specification: {}", known.error());
     auto sent = client->put(fmt::format("/v1/node/{}/drain", *id), model::json::encode(request));
     if (!sent) return fail(in, "Error updating drain specification: {}", sent.error());
+    if (in.given("at")) {
+        in.io.line(fmt::format("Node {} drains at {}", quoted(*id), format_time(*start)));
+        return kExitOk;
+    }
     if (in.on("disable") || in.on("detach")) {
         in.io.line(fmt::format("Node {} drain strategy {}", quoted(*id), in.on("enable") ? "set" : "unset"));
         return kExitOk;
@@ -211,11 +234,13 @@ std::vector<Command> node_commands() {
          .synopsis = "Starts or cancels a node drain",
          .usage = "[options] [<node>]",
          .flags = {{"enable", kBool, "Migrate the node's allocations and mark it ineligible."},
-                   {"disable", kBool, "Cancel the drain."},
+                   {"disable", kBool, "Cancel the drain, also an announced one."},
                    {"monitor", kBool, "Monitor the current drain without changing it."},
                    {"dry-run", kBool, "List what a drain would move. Exits with 2 if a service cannot move."},
                    kSelf,
                    kYes,
+                   {"at", kText, "Announce the drain for this RFC 3339 time, or this long from now."},
+                   {"for", kDuration, "How long the node is expected to be out of service."},
                    {"deadline", kDuration, "Stop the remaining allocations after this time.", "1h"},
                    {"force", kBool, "Stop all allocations immediately."},
                    {"no-deadline", kBool, "Wait indefinitely for allocations to migrate."},

@@ -19,6 +19,7 @@
 #include "server-lite/leader/restore_watcher.h"
 #include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/scheduler/reconcile/disconnect.h"
+#include "server-lite/serving/drains.h"
 #include "server-lite/serving/silent_services.h"
 #include "server-lite/state/log_identity.h"
 #include "server-lite/state/restore.h"
@@ -223,31 +224,67 @@ model::NodeEvent event(Runtime& runtime, std::string_view subsystem, std::string
     return e;
 }
 
+Status check_maintenance(const cluster::NodeUpdateDrainRequest& r, const Node& node, int64_t now) {
+    constexpr int64_t kLengthMaxNs = kHour * 24 * 366;
+    if (r.start_at() == 0 && r.duration() == 0) return {};
+    if (!r.has_drain_spec()) return Error(Code::InvalidArgument, "StartAt and Duration need a DrainSpec");
+    if (r.duration() < 0 || r.duration() > kLengthMaxNs || r.drain_spec().deadline() > kLengthMaxNs)
+        return Error(Code::InvalidArgument,
+                     "the duration must be positive, and it and the deadline at most a year");
+    // A mistyped date must not drain the node at once.
+    if (r.start_at() != 0 && (r.start_at() < now - kMinute || r.start_at() > now + kLengthMaxNs))
+        return make_error(Code::InvalidArgument,
+                          "the drain must start within the next year, not at {}; the server's time is {}",
+                          format_rfc3339(r.start_at()), format_rfc3339(now / kSecond * kSecond));
+    if (r.start_at() > now && node.has_drain_strategy())
+        return make_error(Code::FailedPrecondition,
+                          "node {} is draining: stop the drain first with `drover node drain -disable`",
+                          node.id());
+    return {};
+}
+
+model::Maintenance requested_maintenance(const cluster::NodeUpdateDrainRequest& r, int64_t now) {
+    model::Maintenance maintenance;
+    maintenance.set_start_at(std::max(r.start_at(), now));
+    if (r.duration() > 0) maintenance.set_end_at(maintenance.start_at() + r.duration());
+    if (r.start_at() > now) {
+        *maintenance.mutable_drain_spec() = r.drain_spec();
+        *maintenance.mutable_meta() = r.meta();
+    }
+    return maintenance;
+}
+
 void node_update_drain(Replica& replica, const cluster::NodeUpdateDrainRequest& r,
                        Reply<cluster::NodeUpdateResponse> done) {
     const auto state = replica.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     // A node that shuts down joins a drain in progress, and cannot change its deadline.
-    if (node->has_drain_strategy() && check_secret(*node, r.write().auth_token())) {
+    const bool by_node = check_secret(*node, r.write().auth_token()).has_value();
+    if (node->has_drain_strategy() && by_node) {
         cluster::NodeUpdateResponse response;
         response.mutable_meta()->set_index(node->modify_index());
         response.set_node_modify_index(node->modify_index());
         return done(std::move(response));
     }
     const int64_t now = replica.runtime.unix_now();
+    if (auto valid = check_maintenance(r, *node, now); !valid) return done(std::move(valid).error());
     auto command = command_for(r.write());
     auto& drain = *command.mutable_node_drain();
     drain.set_node_id(r.node_id());
     drain.set_mark_eligible(r.mark_eligible());
     *drain.mutable_meta() = r.meta();
-    if (r.has_drain_spec()) {
-        auto& strategy = *drain.mutable_strategy();
-        strategy.set_deadline(r.drain_spec().deadline());
-        strategy.set_ignore_system_jobs(r.drain_spec().ignore_system_jobs());
-        strategy.set_started_at(node->has_drain_strategy() ? node->drain_strategy().started_at() : now);
-        if (r.drain_spec().deadline() != 0)  // below 0: at once
-            strategy.set_force_deadline(now + std::max<int64_t>(0, r.drain_spec().deadline()));
+    if (r.start_at() > now) {
+        *drain.mutable_maintenance() = requested_maintenance(r, now);
+        *drain.mutable_event() =
+            event(replica.runtime, "Drain", "Node drain announced for " + format_rfc3339(r.start_at()));
+    } else if (r.has_drain_spec()) {
+        *drain.mutable_strategy() = drain_strategy(r.drain_spec(), *node, now);
+        // A new deadline keeps the expected end, and a node that shuts down keeps its announced drain.
+        if (r.duration() > 0)
+            *drain.mutable_maintenance() = requested_maintenance(r, now);
+        else if (node->has_maintenance() && (by_node || !node->maintenance().has_drain_spec()))
+            *drain.mutable_maintenance() = node->maintenance();
         *drain.mutable_event() =
             event(replica.runtime, "Drain",
                   node->has_drain_strategy() ? "Node drain strategy updated" : "Node drain strategy set");
@@ -355,6 +392,7 @@ model::NodeListStub stub_of(const Node& node, const cluster::NodeListRequest& r)
         *stub.mutable_node_resources() = node.node_resources();
         *stub.mutable_reserved_resources() = node.reserved_resources();
     }
+    if (node.has_maintenance()) *stub.mutable_maintenance() = node.maintenance();
     if (node.has_last_drain()) *stub.mutable_last_drain() = node.last_drain();
     stub.set_create_index(node.create_index());
     stub.set_modify_index(node.modify_index());

@@ -64,6 +64,7 @@ NodeCache updated_cache(const NodeCache& last, const State& state) {
                                    kind_of(kind_key(*node), *node),
                                    std::make_shared<const Hardware>(hardware_of(*node))});
             out.entries.back().has_gpus = out.entries.back().hardware->gpus > 0;
+            out.entries.back().has_maintenance = node->has_maintenance();
             out.entries.back().disk_pressure = node->attributes().contains(model::kDiskPressure);
             out.entries.back().check_fails = node->attributes().contains(model::kNodeCheckFailure);
         }

@@ -18,6 +18,7 @@ struct NodeCache {
         size_t kind = 0;
         std::shared_ptr<const Hardware> hardware;
         bool has_gpus = false;  // saves reading `hardware`
+        bool has_maintenance = false;
         bool disk_pressure = false;
         bool check_fails = false;
     };

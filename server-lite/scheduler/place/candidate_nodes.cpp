@@ -3,15 +3,19 @@
 
 #include <numeric>
 
+#include "model/status.h"
+#include "server-lite/scheduler/place/availability.h"
 #include "server-lite/scheduler/place/avoided_nodes.h"
 #include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 
-CandidateNodes::CandidateNodes(const State& state, const model::Job& job, Seeded& seeded)
+CandidateNodes::CandidateNodes(const State& state, const model::Job& job, Seeded& seeded, int64_t now,
+                               const FutureStart* future)
     : job_(job), cache_(node_cache_of(state)), job_allocs_(state.job_allocs(job.namespace_(), job.id())) {
-    add_eligible(state, seeded);
+    add_eligible(state, seeded, future);
+    apply_announced_drains(now, future ? future->time : now);
     for (const auto& node : avoided_nodes(state, job, job_allocs_))
         if (auto* candidate = find(node->id())) candidate->closed = kNodeAvoided;
     add_ineligible(state);
@@ -20,7 +24,7 @@ CandidateNodes::CandidateNodes(const State& state, const model::Job& job, Seeded
             ++candidate->job_groups[record->alloc->task_group()];
 }
 
-void CandidateNodes::add_eligible(const State& state, Seeded& seeded) {
+void CandidateNodes::add_eligible(const State& state, Seeded& seeded, const FutureStart* future) {
     std::vector<bool> taken;  // by kind
     for (const auto& kind : cache_->kinds) {
         const auto& node = *kind.sample;
@@ -30,7 +34,8 @@ void CandidateNodes::add_eligible(const State& state, Seeded& seeded) {
     }
     std::vector<const NodeCache::Entry*> sorted;
     for (const auto& entry : cache_->entries)
-        if (taken[entry.kind]) sorted.push_back(&entry);
+        if (taken[entry.kind] || (future && future->returned_nodes.contains(entry.id)))
+            sorted.push_back(&entry);
     std::vector<size_t> order(sorted.size());
     std::iota(order.begin(), order.end(), 0);
     for (size_t i = order.size(); i > 1; --i) std::swap(order[i - 1], order[seeded.below(i)]);
@@ -42,6 +47,7 @@ void CandidateNodes::add_eligible(const State& state, Seeded& seeded) {
         const auto& entry = *sorted[at];
         any_gpus_ |= entry.has_gpus;
         by_id_[at] = {entry.id, all_.size()};
+        if (entry.has_maintenance) announced_.push_back(all_.size());
         // Shares the NodeCache's reference count, which is in the CPU cache while each node's own is not.
         eligible_.emplace_back(cache_, entry.node.get());
         all_.push_back({eligible_.back(), entry.available, entry.allocs_max, entry.kind, entry.hardware.get(),
@@ -57,6 +63,18 @@ void CandidateNodes::add_eligible(const State& state, Seeded& seeded) {
         candidate.usage = usage.get();
         if (candidate.has_gpus) candidate.hardware->cache_free_parts(usage);
     });
+}
+
+void CandidateNodes::apply_announced_drains(int64_t now, int64_t start) {
+    if (announced_.empty() || model::runs_on_every_node(job_.type())) return;
+    const DrainRule rule(job_, job_allocs_);
+    for (const size_t at : announced_) {
+        const auto availability = availability_of(*all_[at].node, now);
+        if (rule.allows(availability, start))
+            all_[at].drain_ahead = rule.runs_into_drain(availability, start);
+        else
+            all_[at].closed = kDrainAnnounced;
+    }
 }
 
 void CandidateNodes::add_ineligible(const State& state) {

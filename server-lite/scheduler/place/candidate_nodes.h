@@ -13,6 +13,8 @@
 
 namespace drover::server {
 
+struct FutureStart;
+
 struct CandidateNode {
     NodePtr node;
     model::Comparable available;
@@ -24,6 +26,7 @@ struct CandidateNode {
     std::map<std::string, int64_t> job_groups = {};  // allocations of this job, by group
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // a copy, for the few nodes that the plan changes
     int64_t reserved_from = 0;  // the start of the last reservation that `usage` includes
+    bool drain_ahead = false;   // an announced drain would interrupt the job
     bool disk_pressure = false;
     const char* closed = nullptr;  // why the node takes no new allocation of the job
 
@@ -39,7 +42,8 @@ struct CandidateNode {
 // that run the job's allocations follow them, because those allocations can be updated in place.
 class CandidateNodes {
  public:
-    CandidateNodes(const State& state, const model::Job& job, Seeded& seeded);
+    CandidateNodes(const State& state, const model::Job& job, Seeded& seeded, int64_t now,
+                   const FutureStart* future);
 
     size_t size() const { return eligible_.size(); }
     const std::vector<NodePtr>& eligible() const { return eligible_; }
@@ -62,7 +66,8 @@ class CandidateNodes {
     void mark_vacated(const std::string& alloc_id) { vacated_.insert(alloc_id); }
 
  private:
-    void add_eligible(const State& state, Seeded& seeded);
+    void add_eligible(const State& state, Seeded& seeded, const FutureStart* future);
+    void apply_announced_drains(int64_t now, int64_t start);
     void add_ineligible(const State& state);
 
     const model::Job& job_;
@@ -71,6 +76,7 @@ class CandidateNodes {
     std::vector<NodePtr> eligible_;
     std::vector<CandidateNode> all_;
     std::vector<std::pair<std::string_view, size_t>> by_id_;  // indexes into all_, sorted by node ID
+    std::vector<size_t> announced_;                           // likewise, of the nodes with a maintenance
     std::map<std::string, int64_t> eligible_by_datacenter_;
     int64_t in_pool_ = 0;
     bool any_gpus_ = false;

@@ -81,6 +81,7 @@ NodeScore NodeScorer::score(const GroupView& group, const CandidateNode& node, c
     if (fit.hardware) add_hardware_parts(group.devices, *fit.hardware, score);
     if (!group.affinities.empty()) score.add(score.affinity = affinity_score(group, *node.node));
     score.sum += static_cast<double>(score.otherwise) * score.parts;  // it is added to their mean
+    if (node.drain_ahead) score.sum -= score.parts;                   // likewise
     return score;
 }
 
@@ -142,7 +143,7 @@ void NodeScorer::put(const PlaceRequest& request, GroupView& group, const Candid
     if (score.otherwise != 0) part(ScorePart::DeviceOtherwise, score.otherwise);
     if (group.devices.prefers_numa()) part(ScorePart::Numa, score.numa);
     part(ScorePart::JobAntiAffinity, score.anti_affinity);
-    part(ScorePart::ReschedulePenalty, penalty ? -1 : 0);
+    part(ScorePart::ReschedulePenalty, penalty || node.drain_ahead ? -1 : 0);
     part(ScorePart::NodeAffinity, score.affinity);
     if (!group.spreads.empty()) part(ScorePart::Spread, spread);
     if (!score.packs_devices || !node.has_gpus) return;

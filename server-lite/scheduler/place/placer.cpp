@@ -28,12 +28,13 @@ bool has_preference(const PlaceRequest& request, const GroupView& group) {
 
 }  // namespace
 
-Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended, int64_t now)
+Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended, int64_t now,
+               const FutureStart* future)
     : state_(state),
       job_(job),
       seeded_(seeded),
       quota_(std::make_unique<PlacementQuota>(state, job)),
-      nodes_(std::make_unique<CandidateNodes>(state, job, seeded)),
+      nodes_(std::make_unique<CandidateNodes>(state, job, seeded, now, future)),
       groups_(std::make_unique<GroupViews>(state, job, *nodes_)),
       scorer_(std::make_unique<NodeScorer>(state, job, *nodes_, *groups_, now)),
       ranker_(std::make_unique<Ranker>(*nodes_, *scorer_)),

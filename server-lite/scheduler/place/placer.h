@@ -35,6 +35,7 @@ class PlacementQuota;
 class Ranker;
 class ReservedCapacity;
 struct CandidateNode;
+struct FutureStart;
 struct GroupView;
 
 using AllocSet = std::map<std::string, AllocPtr>;  // by id
@@ -42,9 +43,9 @@ using AllocSet = std::map<std::string, AllocPtr>;  // by id
 class Placer {
  public:
     // `contended`: others choose at the same time and took what was chosen before, so chance decides among
-    // nodes that are about as good.
-    Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended = false,
-           int64_t now = 0);
+    // nodes that are about as good. `future` is set for a forecast.
+    Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended = false, int64_t now = 0,
+           const FutureStart* future = nullptr);
     ~Placer();
 
     // The best node, or none: then `metric` says why. It is filled either way. Where the configuration lets

@@ -7,6 +7,7 @@
 #include "server-lite/scheduler/hardware/device_match.h"
 #include "server-lite/scheduler/hardware/fit.h"
 #include "server-lite/scheduler/place/assign.h"
+#include "server-lite/scheduler/place/availability.h"
 
 namespace drover::server {
 namespace {
@@ -137,6 +138,10 @@ void ShortageExplainer::examine(const CandidateNode& node, const Misfit& misfit)
     }
     if (const auto fault = group_.volumes.fault_on(*node.node); fault && misfit.label == kVolumeFault)
         return lacking_.instead(fault->what, fault->problem, *node.node);
+    if (misfit.label == kDrainAnnounced)
+        return lacking_.instead(kDrainAnnounced,
+                                "only a job whose max_run_duration ends before the drain can use the node",
+                                *node.node);
     if (is_only_reserved(node))
         return lacking_.instead(
             model::kReservedShortage,

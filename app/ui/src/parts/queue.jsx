@@ -11,6 +11,7 @@ import { Table } from './table.jsx';
 const REASONS = {
   capacity: ['Capacity', 'busy'],
   services: ['Services', 'warn'],
+  nodes: ['Nodes', 'warn'],
   quota: ['Quota', 'warn'],
   dependency: ['Dependency', 'quiet'],
   held: ['Held', 'quiet'],
