@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_test(NAME server PCH SERVER DEPS server-lite simulation jobspec
   SRCS
+    server_availability_test.cpp
     server_canaries_test.cpp
     server_deployments_test.cpp
     server_dispatch_test.cpp

@@ -6,6 +6,7 @@ drover_test(NAME cluster_sim_generated LABEL sim PCH SERVER TIMEOUT 900
     client.cpp
     cluster.cpp
     convergence.cpp
+    deployments.cpp
     generated_test.cpp
     generator.cpp
     gpu_checks.cpp
@@ -13,6 +14,7 @@ drover_test(NAME cluster_sim_generated LABEL sim PCH SERVER TIMEOUT 900
     job_file.cpp
     ledger.cpp
     lost_servers.cpp
+    maintenance.cpp
     observer.cpp
     runner.cpp
     scenario.cpp

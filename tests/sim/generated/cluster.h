@@ -5,6 +5,7 @@
 #include "server-lite/testing/server_fixture.h"
 #include "tests/sim/generated/client.h"
 #include "tests/sim/generated/gpu_checks.h"
+#include "tests/sim/generated/maintenance.h"
 #include "tests/sim/generated/scenario.h"
 #include "tests/sim/generated/teams.h"
 
@@ -32,6 +33,7 @@ class Observer {
 
     Cluster& cluster_;
     StatePtr last_;
+    MaintenanceChecker maintenance_;
     std::map<const StateStore*, JobProblemIndex> problems_;
     int64_t problems_checked_ = 0;
     std::map<uint64_t, std::string> numbered_runs_;

@@ -112,6 +112,9 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"snapshot", "wait s=60", "gc", "restore"},
     {"snapshot", "stop-alloc job", "edit job priority=60 tasks?", "lose-servers"},
     {"kill-leader", "revive-servers"},
+    {"announce-drain node in=10|40|100 for=20|120? deadline=1|20", "run job", "wait s=20|60", "undrain node"},
+    {"cordon node", "wait s=8", "undrain node"},
+    {"scale job count=5", "wait s=200|620"},
 };
 
 // Some seeds run a service with several replicas beside waiting batch work, and mostly do this to it.
@@ -163,6 +166,8 @@ class Generator {
             if (steps[0] == "evacuate-gpu node") features_.push_back({"sb", "gpus=1 gpu-share=5|8"});
             if (steps[0] == "shut-down node") features_.push_back({"b", "requeue limit=15|50?"});
             if (steps[0] == "shut-down node") features_.push_back({"b", "requeue gang=together", "array"});
+            if (steps[0].starts_with("announce-drain")) features_.push_back({"b", "limit=15|50"});
+            if (steps[0] == "scale job count=5") features_.push_back({"s", "memory=700|1500"});
             if (steps[0] == "break-node node") features_.push_back({"b", "reschedules=2"});
         }
         if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());

@@ -6,6 +6,7 @@
 #include "server-lite/runs/runs.h"
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
+#include "tests/sim/generated/deployments.h"
 
 namespace drover::server::sim::generated {
 
@@ -68,7 +69,9 @@ void Observer::observe() {
                               id);
     const bool changed = !last_ || last_->index != state->index;
     if (cluster_.world.mono_now() >= problems_checked_ + (changed ? 5 : 50) * kSecond) check_problem_index();
+    maintenance_.observe(cluster_, last_.get(), *state);
     if (!changed) return;
+    if (last_) check_failed_deployments(cluster_.ledger, *last_, *state);
     observe_allocs(*state);
     const bool nodes_changed = !last_ || state->table(TableId::Nodes) != last_->table(TableId::Nodes);
     std::erase_if(forgotten_since_,

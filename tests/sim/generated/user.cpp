@@ -344,6 +344,7 @@ bool User::change_node(const Step& step) {
     if (step.verb == "boot") return client.boot();
     const auto stored = cluster_.state()->node(node.id());
     if (!stored) return false;
+    if (const auto done = change_announcement(cluster_, step, *stored)) return *done;
     if (step.verb == "cordon" || (step.verb == "undrain" && !stored->has_drain_strategy())) {
         cluster::NodeUpdateEligibilityRequest request;
         request.set_node_id(node.id());
