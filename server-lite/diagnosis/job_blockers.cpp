@@ -137,7 +137,7 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
             return as("capacity", "waiting for a node whose check fails; see drover health");
     }
     if (forecast.outcome() == model::Forecast::FITS && !forecast.description().empty())
-        return as("nodes", forecast.description());
+        return as(forecast.reclaims() ? "capacity" : "nodes", forecast.description());
     switch (forecast.outcome()) {
         case model::Forecast::NEVER_FITS:
             return as("never-fits", forecast.description());
@@ -152,8 +152,6 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
                       "its reservation has lapsed, because work within a quota's guarantee keeps "
                       "taking the capacity that it needs");
         default:
-            if (forecast.reclaims() && !forecast.description().empty())
-                return as("capacity", forecast.description());
             return as("capacity", forecast.estimated() ? "waiting for jobs that have no max_run_duration"
                                                        : "waiting for other jobs to end");
     }

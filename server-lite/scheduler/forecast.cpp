@@ -199,14 +199,16 @@ class Forecaster {
         return time > now_ && guarantees_.yields(*victim, claim_) ? time : 0;
     }
 
+    // Marks the reservation of a covered job that will evict borrowers.
     void note_reclaim() {
         if (claim_.empty()) return;
+        out_.set_reclaims(reclaims_);
         for (const auto node_id : reserved_nodes(out_))
             state_.allocs.each_in(Allocs::ByNode, node_id, [&](const AllocPtr& record) {
-                if (holds_resources(*record) && min_run_time_end(record) == out_.start())
-                    out_.set_description("waiting for the min_run_time of jobs that borrow its guarantee");
+                if (!holds_resources(*record) || min_run_time_end(record) != out_.start()) return;
+                out_.set_reclaims(true);
+                out_.set_description("waiting for the min_run_time of jobs that borrow its guarantee");
             });
-        out_.set_reclaims(reclaims_ || !out_.description().empty());
     }
 
     void read_quota() {

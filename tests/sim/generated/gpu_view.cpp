@@ -98,7 +98,9 @@ GpuView::GpuView(StatePtr of, int64_t at) : state(std::move(of)), time(at) {
             add_blocked(state->job(eval->namespace_(), eval->job_id()));
     });
     state->nodes.each([&](std::string_view, const NodePtr& node) {
-        if (!node_ready(*node) || node->attributes().contains(model::kNodeCheckFailure)) return;
+        const bool may_refuse_work =
+            node->attributes().contains(model::kNodeCheckFailure) || node->maintenance().has_drain_spec();
+        if (!node_ready(*node) || may_refuse_work) return;
         auto& open = open_nodes_.emplace_back(OpenNode{node, {}});
         for (const auto& gpu : node->node_resources().devices(0).instances())
             if (gpu.healthy()) open.healthy.insert(node->id() + "/" + gpu.id());
