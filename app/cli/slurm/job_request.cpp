@@ -145,6 +145,9 @@ Status read_resources(const Call& call, JobRequest& job) {
     if (options.count("nodes").value_or(0) > counts.nodes)
         call.warn(fmt::format("--nodes is lowered to the number of tasks, {}.", counts.nodes));
     spec.nodes = shape.tasks.size() > 1 ? std::ssize(shape.tasks) : 0;
+    DROVER_TRY(const auto topology, read_topology(options, std::ssize(shape.tasks)));
+    spec.required_topology = topology.required;
+    spec.preferred_topology = topology.preferred;
     spec.cores = spec.on_host ? 0 : shape.node.cpus;
     spec.gpus = shape.node.gpus;
     require_compute_cards(job.client, job.ns, spec);

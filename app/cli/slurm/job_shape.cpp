@@ -86,6 +86,15 @@ Result<JobShape> shape_job(const Counts& counts, std::span<const NodeSize> avail
     return shape_on(counts, 1);
 }
 
+Result<Topology> read_topology(const Options& options, int64_t nodes) {
+    DROVER_TRY(const int64_t segment, options.count("segment"));
+    if (segment > 1 && segment != nodes)
+        return options.invalid("segment", fmt::format("the number of nodes, {}, or 1: a job cannot have "
+                                                      "several segments",
+                                                      nodes));
+    return Topology{segment > 1 ? "attr.gpu.nvlink_domain" : "", options.has("switches") ? "meta.rack" : ""};
+}
+
 std::vector<int64_t> spread_tasks(int64_t tasks, int64_t nodes) {
     std::vector<int64_t> counts(static_cast<size_t>(nodes), tasks / nodes);
     for (size_t node = 0; node < static_cast<size_t>(tasks % nodes); ++node) ++counts[node];

@@ -26,6 +26,12 @@ struct JobShape {
 // Without a count of nodes, takes the fewest of `available` that suffice, or else one.
 Result<JobShape> shape_job(const Counts& counts, std::span<const NodeSize> available);
 
+// The node attributes that the job's nodes must share, and had better share; empty for none.
+struct Topology {
+    std::string required, preferred;
+};
+Result<Topology> read_topology(const Options& options, int64_t nodes);
+
 inline int64_t divide_up(int64_t total, int64_t parts) {
     return (total + parts - 1) / parts;
 }

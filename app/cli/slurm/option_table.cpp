@@ -24,6 +24,11 @@ std::span<const OptionRow> option_table() {
         {kJob, "constraint,C=", AtSubmission,
          "Features are the comma-separated items of a node's meta.features. They can be joined with either & "
          "or |."},
+        {kJob, "segment=", AtSubmission,
+         "The job waits for nodes of one NVLink domain. The size must be the number of nodes, or 1 for any "
+         "nodes."},
+        {kJob, "switches=", AtSubmission,
+         "Whatever the value, the job prefers nodes with the same meta.rack, and does not wait for them."},
         {kJob, "dependency,d=", AtSubmission,
          "afterok, afternotok, afterany and singleton, on whole jobs of the same namespace."},
         {kJob, "output,o= error,e= input,i= open-mode=", Applied,
@@ -47,7 +52,7 @@ std::span<const OptionRow> option_table() {
         {kJob,
          "hint= cpu-bind,cpu_bind= gpu-bind= mem-bind= accel-bind= gres-flags= distribution,m= "
          "threads-per-core= cores-per-socket= sockets-per-node= ntasks-per-core= ntasks-per-socket= "
-         "extra-node-info,B= core-spec,S= switches= contiguous spread-job use-min-nodes prefer= "
+         "extra-node-info,B= core-spec,S= contiguous spread-job use-min-nodes prefer= "
          "oversubscribe,s",
          Ignored, "drover chooses the cores and nodes, and does not bind single tasks."},
         {kJob, "get-user-env? propagate? no-kill,k? profile= acctg-freq= cpu-freq= gpu-freq= network=",

@@ -179,6 +179,7 @@ void Options::parse_variables(const std::map<std::string, std::string>& env) {
         if (!variable.starts_with(prefix) || value.empty()) continue;
         auto name = replace_all(to_lower(variable.substr(prefix.size())), "_", "-");
         if (kOtherNames.contains(name)) name = kOtherNames.at(name);
+        if (name == "segment") continue;  // Slurm does not read such a variable, and it could block a job
         if (const auto option = find_option(command_, name, true); option && option->names[0] == name)
             set(name, {value, option->row});
     }

@@ -91,6 +91,21 @@ TEST(SlurmShape, AJobGetsAtLeastWhatItAsksFor) {
                 ElementsAre(14, 13, 13));
 }
 
+TEST(SlurmShape, OnlyASegmentMakesAJobWaitForATopology) {
+    const auto topology = [](const std::string& line) {
+        auto options = parsed("sbatch", line);
+        options.parse_variables({{"SBATCH_SEGMENT", "4"}});
+        const auto read = read_topology(options, 4);
+        return read ? read->required + "|" + read->preferred : read.error().message();
+    };
+    EXPECT_EQ(topology("--segment=4"), "attr.gpu.nvlink_domain|");
+    EXPECT_EQ(topology("--segment=1"), "|");
+    EXPECT_EQ(topology("--switches=1@24:00:00"), "|meta.rack");
+    EXPECT_EQ(topology("--switches=anything"), "|meta.rack");
+    EXPECT_THAT(topology("--segment=2"), HasSubstr("the number of nodes, 4, or 1"));
+    EXPECT_THAT(topology("--segment=x"), HasSubstr("--segment"));
+}
+
 TEST(SlurmSteps, ParallelStepsShareNoGpuAndWaitForEachOther) {
     const init::Entries job = {
         {"SLURM_JOB_NODELIST", "a,b"}, {"SLURM_CPUS_ON_NODE", "8"}, {"SLURM_GPUS_ON_NODE", "2"}};

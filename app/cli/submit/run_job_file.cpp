@@ -161,6 +161,10 @@ std::string run_gang_block(const RunSpec& spec) {
     auto out = fmt::format("completion = \"{}\"\n", !spec.completion.empty() ? spec.completion
                                                     : counts_all             ? "all"
                                                                              : "leader");
+    if (!spec.required_topology.empty())
+        out += fmt::format("required_topology = \"${{{}}}\"\n", spec.required_topology);
+    if (!spec.preferred_topology.empty())
+        out += fmt::format("preferred_topology = [\"${{{}}}\"]\n", spec.preferred_topology);
     // A script knows only the nodes that it started with, so all members are requeued at once.
     if (spec.init.steps()) out += hcl_duration("recovery_timeout", kSecond);
     return hcl_block(R"(gang "run")", out);

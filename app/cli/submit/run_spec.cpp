@@ -145,6 +145,12 @@ Status read_placement_flags(const Invocation& in, RunSpec& spec) {
     if (in.given("completion") &&
         (spec.nodes == 0 || (spec.completion != "all" && spec.completion != "leader")))
         return invalid_flag("completion", spec.completion, "all or leader, with -nodes");
+    spec.required_topology = in.text("topology");
+    if (in.given("topology") &&
+        (spec.nodes == 0 ||
+         !RE2::FullMatch(spec.required_topology, R"((attr|meta)\.[\w./-]+|node\.(datacenter|class|pool))")))
+        return invalid_flag("topology", spec.required_topology,
+                            "a node attribute such as meta.rack or attr.gpu.nvlink_domain, with -nodes");
     if (in.given("port") && (in.number("port") < 1 || in.number("port") > UINT16_MAX || in.given("array")))
         return invalid_flag("port", in.text("port"), "a number from 1 to 65535, without -array");
     spec.forwarded_port = static_cast<uint16_t>(in.number("port"));
@@ -325,6 +331,9 @@ std::vector<Flag> run_spec_flags() {
          "B:USR1@5m signals only the command. Before a preemption, nodes wait at most 30 seconds by "
          "default."},
         {"time", kText, "The time limit, such as 90m, 2d or 1-12:00:00. Default: the namespace's."},
+        {"topology", kText,
+         "With -nodes, wait for nodes that have the same value of this attribute, such as meta.rack or "
+         "attr.gpu.nvlink_domain."},
         {"tty", kBool, "Connect the command, such as a shell, to this terminal."},
     };
 }

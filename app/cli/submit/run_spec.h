@@ -52,8 +52,9 @@ struct RunSpec {
     std::vector<Constraint> constraints;
     uint16_t forwarded_port = 0;  // on this machine
 
-    int64_t nodes = 0;       // 0: not a gang
-    std::string completion;  // empty: by the defaults
+    int64_t nodes = 0;                                  // 0: not a gang
+    std::string completion;                             // empty: by the defaults
+    std::string required_topology, preferred_topology;  // node attributes, such as meta.rack
     std::string array_values;
     int64_t array_size = 0;
     int64_t array_limit = 0;

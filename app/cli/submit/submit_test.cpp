@@ -125,7 +125,8 @@ TEST_F(Submit, FlagsBecomeJobFields) {
     EXPECT_EQ(job.priority(), 20);
     EXPECT_EQ(job.dependencies(0).after() + job.dependencies(1).after(), "successany");
 
-    job = submitted("-nodes 4 -gpus 8 -image app torchrun");
+    job = submitted("-nodes 4 -gpus 8 -topology meta.rack -image app torchrun");
+    EXPECT_EQ(job.gangs(0).required_topology(), "${meta.rack}");
     group = job.task_groups(0);
     EXPECT_EQ(group.count(), 4);
     EXPECT_EQ(job.gangs(0).completion(), "leader");
@@ -232,6 +233,8 @@ TEST_F(Submit, BadInputIsExplained) {
              {"-array 9-0 true", "a count such as 100"},
              {"-array 5%0 true", "a count such as 100"},
              {"-array 2 -nodes 2 true", "cannot be combined"},
+             {"-topology meta.rack true", "with -nodes"},
+             {"-nodes 2 -topology rack true", "such as meta.rack"},
              {"-tty -detach sh", "cannot be combined"},
              {"-time 1:2:3:4 true", "a duration such as"},
              {"-time 1h2d true", "a duration such as"},
