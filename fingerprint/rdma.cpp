@@ -5,6 +5,7 @@
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "model/node_faults.h"
 
 namespace drover::fingerprint {
 namespace {
@@ -60,7 +61,7 @@ std::string pci_switch_of(const std::string& address, const model::Node& node) {
 }  // namespace
 
 Status detect_rdma(const Input& input, model::Node& node) {
-    const std::string prefix = "unique.rdma.";
+    const std::string prefix(model::kRdmaAdapterPrefix);
     auto& attributes = *node.mutable_attributes();
     for (auto& [key, state] : attributes)
         if (key.starts_with(prefix) && state == "active") state = "down";

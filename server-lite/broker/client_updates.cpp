@@ -8,6 +8,7 @@
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/replica/replica.h"
+#include "server-lite/scheduler/reconcile/gang_incident.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/scheduler/reconcile/rollout.h"
 
@@ -60,6 +61,10 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
     const auto name = record.alloc.task_group();
     const auto* group = model::find_group(*job, name);
     if (ends && group && group->has_max_concurrent()) return model::kTriggerArrayProgress;
+    // The interruption may be why its gang failed. The evaluation keeps the run from ending until that is
+    // known.
+    if (ends && known.stop_reason == model::STOP_GANG_FAILED && reports_interruption(update))
+        return model::kTriggerGangRecovery;
     // Its replacement may have waited for this report, or may not be needed any more.
     if (known.server_terminal)
         return (ends || was_lost) && model::lacks_successor(*record.alloc) ? model::kTriggerAllocStop : "";

@@ -4,6 +4,7 @@ drover_server_module(LIBS re2
     drain_plan.cpp
     forecast.cpp
     forecast_quota.cpp
+    gang_preferences.cpp
     gang_topology.cpp
     generic.cpp
     node_outlook.cpp
@@ -56,6 +57,7 @@ drover_server_module(LIBS re2
     reconcile/disconnect.cpp
     reconcile/fallback.cpp
     reconcile/gang_end.cpp
+    reconcile/gang_incident.cpp
     reconcile/gang_ranks.cpp
     reconcile/gang_recovery.cpp
     reconcile/handover.cpp

@@ -13,10 +13,11 @@ std::optional<std::string> topology_value(const std::string& attribute, const mo
     return value && !value->empty() ? value : std::nullopt;
 }
 
+// While it exists, the placer counts the allocations that `wishes` replace as stopped.
 class DomainSearch {
  public:
     DomainSearch(Work& work, const model::GangPolicy& policy, const std::vector<const PlaceWish*>& wishes)
-        : placer_(*work.placer), policy_(policy) {
+        : placer_(*work.placer), policy_(policy), wishes_(wishes) {
         std::set<std::string_view> leaving;
         for (const auto& stop : work.out.plan.stops()) leaving.insert(stop.alloc_id());
         for (const auto* wish : wishes) {
@@ -24,7 +25,9 @@ class DomainSearch {
             demand.group = wish->group;
             demand.names.push_back(wish->name);
             if (wish->previous) leaving.insert(wish->previous->brief.id);
-            if (wish->stop) vacated_.insert(wish->stop->alloc->brief.node_id);
+            if (!wish->stop) continue;
+            vacated_.insert(wish->stop->alloc->brief.node_id);
+            placer_.stopped(*wish->stop->alloc);
         }
         for (const auto& record : work.state.job_allocs(work.job->namespace_(), work.job->id())) {
             if (record->brief.terminal() || leaving.contains(record->brief.id)) continue;
@@ -32,6 +35,13 @@ class DomainSearch {
             const auto node = work.state.node(record->brief.node_id);
             if (group && group->gang() == policy.name() && node) occupied_.push_back(node);
         }
+    }
+
+    DomainSearch(const DomainSearch&) = delete;
+    DomainSearch& operator=(const DomainSearch&) = delete;
+    ~DomainSearch() {
+        for (const auto* wish : wishes_)
+            if (wish->stop) placer_.restored(*wish->stop->alloc);
     }
 
     std::vector<GangDomain> run() {
@@ -58,6 +68,30 @@ class DomainSearch {
             add_fitting(preempting, true);
         }
         out.push_back({required, widest.empty() ? std::vector<size_t>() : widest[0].nodes, true});
+        return out;
+    }
+
+    std::vector<GangDomain> run_within(const GangDomain& outer, std::span<const TopologyLevel> levels,
+                                       size_t limit) {
+        measure(false);
+        std::vector<size_t> usable;
+        const auto add_if_usable = [&](size_t at) {
+            const auto has_room = [at](const auto& demand) { return demand.second.capacity[at] > 0; };
+            if (std::ranges::any_of(demands_, has_room)) usable.push_back(at);
+        };
+        std::ranges::for_each(outer.nodes, add_if_usable);
+        for (size_t at = 0; outer.attribute.empty() && at < placer_.nodes().size(); ++at) add_if_usable(at);
+
+        std::vector<GangDomain> out;
+        for (const auto& level : levels) {
+            std::map<Key, Candidate> domains;
+            for (const size_t at : usable)
+                if (auto name = level(*placer_.nodes()[at])) add_node(domains[{"", std::move(*name)}], at);
+            for (auto& one : ranked(std::move(domains), outer.attribute)) {
+                if (one.shortfall == 0) out.push_back({one.attribute, std::move(one.nodes), false});
+                if (out.size() == limit) return out;
+            }
+        }
         return out;
     }
 
@@ -109,11 +143,17 @@ class DomainSearch {
         const auto& nodes = placer_.nodes();
         for (size_t at = 0; at < nodes.size(); ++at) {
             const auto key = key_of(level, *nodes[at]);
-            if (!key || (!pinned.empty() && !pinned.contains(*key))) continue;
-            auto& domain = domains[*key];
-            domain.nodes.push_back(at);
-            if (vacated_.contains(nodes[at]->id())) domain.moves = false;
+            if (key && (pinned.empty() || pinned.contains(*key))) add_node(domains[*key], at);
         }
+        return ranked(std::move(domains), level);
+    }
+
+    void add_node(Candidate& domain, size_t at) const {
+        domain.nodes.push_back(at);
+        if (vacated_.contains(placer_.nodes()[at]->id())) domain.moves = false;
+    }
+
+    std::vector<Candidate> ranked(std::map<Key, Candidate> domains, const std::string& level) const {
         std::vector<Candidate> out;
         for (auto& [key, domain] : domains) {
             domain.attribute = level;
@@ -130,6 +170,7 @@ class DomainSearch {
 
     Placer& placer_;
     const model::GangPolicy& policy_;
+    const std::vector<const PlaceWish*>& wishes_;
     std::map<std::string, Demand> demands_;  // by group
     std::vector<NodePtr> occupied_;          // by members that keep running
     std::set<std::string_view> vacated_;     // by members that are replaced
@@ -140,12 +181,14 @@ class DomainSearch {
 std::vector<GangDomain> gang_domains(Work& work, const model::GangPolicy& policy,
                                      const std::vector<const PlaceWish*>& wishes) {
     if (policy.required_topology().empty() && policy.preferred_topology().empty()) return {GangDomain()};
-    for (const auto* wish : wishes)
-        if (wish->stop) work.placer->stopped(*wish->stop->alloc);
-    auto domains = DomainSearch(work, policy, wishes).run();
-    for (const auto* wish : wishes)
-        if (wish->stop) work.placer->restored(*wish->stop->alloc);
-    return domains;
+    return DomainSearch(work, policy, wishes).run();
+}
+
+std::vector<GangDomain> gang_subdomains(Work& work, const model::GangPolicy& policy,
+                                        const std::vector<const PlaceWish*>& wishes, const GangDomain& outer,
+                                        std::span<const TopologyLevel> levels, size_t limit) {
+    if (levels.empty()) return {};
+    return DomainSearch(work, policy, wishes).run_within(outer, levels, limit);
 }
 
 }  // namespace drover::server::detail

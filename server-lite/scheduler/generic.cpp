@@ -4,9 +4,11 @@
 #include "model/gangs.h"
 #include "model/shortages.h"
 #include "model/status.h"
+#include "server-lite/scheduler/gang_preferences.h"
 #include "server-lite/scheduler/gang_topology.h"
 #include "server-lite/scheduler/reconcile/array.h"
 #include "server-lite/scheduler/reconcile/gang_end.h"
+#include "server-lite/scheduler/reconcile/gang_incident.h"
 #include "server-lite/scheduler/reconcile/gang_ranks.h"
 #include "server-lite/scheduler/reconcile/gang_recovery.h"
 #include "server-lite/scheduler/reconcile/prefetch.h"
@@ -18,6 +20,9 @@
 
 namespace drover::server::detail {
 namespace {
+
+// The most trial placements that a gang's default preferences may cost. The first one usually succeeds.
+constexpr size_t kPreferenceTrialsMax = 4;
 
 // Nodes on which a replacement had better not run again.
 std::set<std::string> penalty_nodes(const PlaceWish& wish) {
@@ -90,6 +95,20 @@ class Placements {
     }
 
  private:
+    struct PlanMark {
+        int placements, stops;
+    };
+    PlanMark mark_plan() const { return {plan_.placements_size(), plan_.stops_size()}; }
+
+    void roll_back(const PlanMark& mark) {
+        for (; plan_.placements_size() > mark.placements; plan_.mutable_placements()->RemoveLast()) {
+            work_.placer->withdrawn(*plan_.placements().rbegin());
+            placers_.withdraw(plan_.placements().rbegin()->id());
+        }
+        for (; plan_.stops_size() > mark.stops; plan_.mutable_stops()->RemoveLast())
+            work_.placer->restored(*work_.state.alloc(plan_.stops().rbegin()->alloc_id()));
+    }
+
     bool is_beyond_limit(const PlaceWish& wish) { return updates_[wish.group] >= wish.updates_max; }
     void count_update(const PlaceWish& wish) {
         if (wish.stop && wish.stop->reason == model::STOP_UPDATING) ++updates_[wish.group];
@@ -153,6 +172,8 @@ class Placements {
                      wish.previous->job->version() == (wish.earlier ? wish.earlier : work_.job)->version() &&
                      wish.previous->alloc->has_reschedule_tracker())
                 *alloc.mutable_reschedule_tracker() = wish.previous->alloc->reschedule_tracker();
+            if (alloc.has_reschedule_tracker())
+                remove_reschedules(*alloc.mutable_reschedule_tracker(), wish.excused_reschedules);
         }
         if (wish.stop) plan_stop(work_, *wish.stop->alloc, wish.stop->reason, wish.stop->client_status);
         // The leader accepts plans node by node, which could stop a replica and refuse its replacement.
@@ -175,48 +196,120 @@ class Placements {
             });
         size_t placed = 0;
         std::string within;
+        const GangPreferences preferences(work_, gang);
+        const auto start = mark_plan();
         for (const auto& domain : gang_domains(work_, policy, wishes)) {
             within = domain.attribute.empty() ? "" : " within one " + domain.attribute;
             placers_.confine(domain.nodes, within.empty() ? "" : "gang " + gang + within);
             placed = try_gang(wishes, domain.may_preempt);
-            if (placed == wishes.size()) break;
+            if (placed < wishes.size()) continue;
+            if (preferences.unmet() != 0 && may_place_anew(wishes, start))
+                improve_gang(gang, preferences, wishes, domain, start);
+            break;
         }
         placers_.confine({}, "");
         if (placed < wishes.size()) return explain_gang(gang, wishes, placed, within);
         plan_.set_all_at_once(true);  // nor may the applier take a part
-        assign_gang_ranks(work_, gang);
-        if (policy.name().empty()) return;
+        const auto warnings = preferences.warnings();
+        assign_gang_ranks(work_, gang, warnings);
         if (const auto& preferred = policy.preferred_topology();
             !preferred.empty() && !within.ends_with(preferred[0]))
             within += fmt::format("; no single {} had enough capacity", preferred[0]);
-        work_.notes.push_back(fmt::format("Gang {:?}: {} {} placed{}.", gang, placed,
-                                          placed == 1 ? "member" : "members", within));
+        if (!policy.name().empty())
+            work_.notes.push_back(fmt::format("Gang {:?}: {} {} placed{}.", gang, placed,
+                                              placed == 1 ? "member" : "members", within));
+        work_.notes.insert(work_.notes.end(), warnings.begin(), warnings.end());
     }
 
-    // Places all members or none: then nothing is stopped or preempted for them either. Returns how many fit.
-    size_t try_gang(const std::vector<const PlaceWish*>& wishes, bool may_preempt) {
-        for (const auto* wish : wishes) {  // forgets the failure in the previous domain
+    // Returns false if the placements since `start` preempt, wait for their images or run an earlier version.
+    bool may_place_anew(const std::vector<const PlaceWish*>& wishes, const PlanMark& start) const {
+        const auto preempts = [](const auto& alloc) { return !alloc.preempted_allocations().empty(); };
+        return plan_.placements_size() - start.placements == std::ssize(wishes) &&
+               std::none_of(plan_.placements().begin() + start.placements, plan_.placements().end(),
+                            preempts) &&
+               std::ranges::none_of(wishes, [](const PlaceWish* wish) { return wish->earlier != nullptr; });
+    }
+
+    // Returns the nodes that the members must keep, because their files or images are there.
+    std::set<std::string> fixed_nodes(const std::vector<const PlaceWish*>& wishes) const {
+        std::set<std::string> nodes;
+        for (const auto* wish : wishes) {
+            const auto& disk = wish->group->ephemeral_disk();
+            if (disk.sticky() || disk.migrate()) nodes.insert(node_with_disk(work_, *wish));
+            if (wish->resumes && wish->previous) nodes.emplace(wish->previous->brief.node_id);
+            nodes.insert(work_.prefetch->preferred_node(*wish));
+        }
+        return nodes;
+    }
+
+    // Replaces the placements since `start` by ones that meet more of the default preferences, if such fit
+    // into the free capacity of `outer`. Otherwise the plan stays as it is.
+    void improve_gang(const std::string& gang, const GangPreferences& preferences,
+                      const std::vector<const PlaceWish*>& wishes, const GangDomain& outer,
+                      const PlanMark& start) {
+        const std::vector placements(plan_.placements().begin() + start.placements, plan_.placements().end());
+        const std::vector stops(plan_.stops().begin() + start.stops, plan_.stops().end());
+        std::vector<const PlaceWish*> covered;
+        std::set<std::string> avoided(work_.silent_nodes.begin(), work_.silent_nodes.end());
+        for (const auto* wish : wishes) {
+            if (preferences.covers(*wish->group)) covered.push_back(wish);
+            avoided.merge(penalty_nodes(*wish));
+        }
+        const auto wanted = fixed_nodes(covered);
+        std::set<std::string> fixed;
+        for (const auto& alloc : placements) {
+            avoided.erase(alloc.node_id());
+            if (wanted.contains(alloc.node_id())) fixed.insert(alloc.node_id());
+        }
+        const unsigned unmet = preferences.unmet();
+        const auto levels = preferences.better_levels(fixed, avoided);
+        if (levels.empty()) return;
+
+        roll_back(start);
+        const auto& policy = model::gang_policy(*work_.job, gang);
+        const std::string reason = fmt::format("gang {} on matching nodes", gang);
+        for (const auto& inner :
+             gang_subdomains(work_, policy, covered, outer, levels, kPreferenceTrialsMax)) {
+            const GangDomain* current = nullptr;
+            const auto confine = [&](const PlaceWish& wish) {
+                const auto* domain = preferences.covers(*wish.group) ? &inner : &outer;
+                if (std::exchange(current, domain) != domain)
+                    placers_.confine(domain->nodes, domain->nodes.empty() ? "" : reason);
+            };
+            if (try_gang(wishes, false, confine) == wishes.size() && preferences.unmet() < unmet) return;
+            roll_back(start);
+        }
+        forget_failures(wishes);
+        for (const auto& stop : stops) work_.placer->stopped(*work_.state.alloc(stop.alloc_id()));
+        for (const auto& alloc : placements) work_.placer->placed(alloc);
+        plan_.mutable_stops()->Add(stops.begin(), stops.end());
+        plan_.mutable_placements()->Add(placements.begin(), placements.end());
+    }
+
+    void forget_failures(const std::vector<const PlaceWish*>& wishes) {
+        for (const auto* wish : wishes) {
             work_.failed.erase(wish->group->name());
             work_.queued.erase(wish->group->name());
         }
-        const int placements = plan_.placements_size(), stops = plan_.stops_size();
+    }
+
+    // Places all members or none: then nothing is stopped or preempted for them either. Returns how many fit.
+    size_t try_gang(const std::vector<const PlaceWish*>& wishes, bool may_preempt,
+                    const std::function<void(const PlaceWish&)>& before_each = nullptr) {
+        forget_failures(wishes);  // in the previous domain
+        const auto start = mark_plan();
         GroupCounts rest;  // members that replace an allocation inherit its quota
         for (const auto* wish : wishes) rest[wish->group] += !makes_room(*wish);
         const auto place_member = [&](const PlaceWish& wish) {
             rest[wish.group] -= !makes_room(wish);
+            if (before_each) before_each(wish);
             return place(wish, rest);
         };
         size_t placed = 0;
         while (placed < wishes.size() && place_member(*wishes[placed]) &&
                (may_preempt || plan_.placements().rbegin()->preempted_allocations().empty()))
             ++placed;
-        if (placed == wishes.size()) return placed;
-        for (; plan_.placements_size() > placements; plan_.mutable_placements()->RemoveLast()) {
-            work_.placer->withdrawn(*plan_.placements().rbegin());
-            placers_.withdraw(plan_.placements().rbegin()->id());
-        }
-        for (; plan_.stops_size() > stops; plan_.mutable_stops()->RemoveLast())
-            work_.placer->restored(*work_.state.alloc(plan_.stops().rbegin()->alloc_id()));
+        if (placed < wishes.size()) roll_back(start);
         return placed;
     }
 

@@ -129,6 +129,7 @@ void AllocView::show_basics() {
         pairs.emplace_back("Allocation Time", format_duration(metrics.allocation_time()));
         pairs.emplace_back("Failures", std::to_string(metrics.coalesced_failures()));
     }
+    for (const auto& warning : alloc_.gang().warnings()) pairs.emplace_back("Placement Warning", warning);
     if (!alloc_.isolation().empty()) pairs.emplace_back("Isolation", alloc_.isolation());
     in_.io.line(key_values(pairs));
 }

@@ -85,6 +85,7 @@ Status RunWatcher::read(int64_t wait_ns) {
 }
 
 void RunWatcher::report_gpus() {
+    std::vector<std::string> warnings;
     for (const auto& stub : allocations_) {
         model::Allocation alloc;
         if (!announced_nodes_.insert(stub.node_id()).second ||
@@ -92,7 +93,10 @@ void RunWatcher::report_gpus() {
             continue;
         if (const auto gpus = describe_given_gpus(alloc); !gpus.empty())
             print_run_note(io_, fmt::format("Using {} on node {:?}", gpus, stub.node_name()));
+        for (const auto& warning : alloc.gang().warnings())
+            if (announced_warnings_.insert(warning).second) warnings.push_back(warning);
     }
+    for (const auto& warning : warnings) print_run_note(io_, warning);
 }
 
 Status RunWatcher::update(int64_t wait_ns) {
@@ -133,6 +137,9 @@ void RunWatcher::report_repeats() {
         if (const auto reason = model::describe_interruption(alloc); !reason.empty()) {
             if (requeues(alloc.task_group()))
                 note = fmt::format("Requeueing {}, because {}", subject_of(alloc), reason);
+        } else if (alloc.client_status() == model::kAllocClientFailed &&
+                   model::stop_reason(alloc) == model::STOP_GANG_REQUEUED) {
+            note = fmt::format("Requeueing {}, which failed without one of its peers", subject_of(alloc));
         } else if (alloc.client_status() == model::kAllocClientFailed &&
                    (!alloc.followup_eval_id().empty() || !alloc.next_allocation().empty())) {
             note =

@@ -71,7 +71,7 @@ class RunWatcher {
     WaitReporter wait_reporter_;
     bool has_several_groups_ = false;
     bool announces_gpus_ = false;
-    std::set<std::string> announced_nodes_;
+    std::set<std::string> announced_nodes_, announced_warnings_;
     std::set<std::string> reported_allocs_;
     std::set<std::pair<std::string, int64_t>> reported_kills_;  // an allocation and the time of its event
     std::optional<model::Job> job_;                             // read at the first interruption

@@ -186,12 +186,11 @@ void add_volume_problems(const State& state, const model::Node& node,
 }
 
 void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
-    constexpr std::string_view kAdapter = "unique.rdma.";
     for (const auto& [key, value] : node.attributes())
-        if (key.starts_with(kAdapter) && value == "down")
+        if (key.starts_with(model::kRdmaAdapterPrefix) && value == "down")
             subject.add("device-unhealthy", kSeverityCritical,
                         fmt::format("The port of RDMA adapter {} has gone down. Run on the node: ibstat",
-                                    key.substr(kAdapter.size())));
+                                    key.substr(model::kRdmaAdapterPrefix.size())));
     std::string released;
     for (const auto& group : node.node_resources().devices())
         for (const auto& device : group.instances())

@@ -246,9 +246,20 @@ std::vector<int64_t> Placer::capacity(const model::TaskGroup& group, const std::
     const PlaceRequest request{.group = &group};
     const bool overrides = preempting && reserved_->override_for(request);
     std::vector<int64_t> out(nodes_->size());
+    // Choosing GPUs is slow, so idle GPU nodes with the same devices and capacity share one estimate.
+    const bool idle_alike = scores_idle_nodes_alike(needs);
+    std::map<std::tuple<size_t, size_t, int64_t, int64_t, int64_t, int64_t>, size_t> first_idle;
     for (size_t at = 0; at < nodes_->size(); ++at) {
         const auto& node = (*nodes_)[at];
         if (!needs.feasibility.reason(*node.node).empty()) continue;
+        if (idle_alike && node.has_gpus && needs.feasibility.same_for_a_kind() && is_idle(node)) {
+            const auto& has = node.available;
+            const auto [first, is_first] = first_idle.try_emplace(
+                {node.kind, node.hardware->layout_hash, has.cpu, has.memory_mb, has.disk_mb, node.allocs_max},
+                at);
+            out[at] = out[first->second];
+            if (!is_first) continue;
+        }
         std::optional<NodeUsage> changed;  // full nodes need no copy
         const auto edit = [&]() -> NodeUsage& { return changed ? *changed : changed.emplace(*node.usage); };
         if (preempting)

@@ -11,20 +11,18 @@ constexpr size_t kScoresKept = 5;
 // would make the plan's size quadratic in the job's count.
 constexpr size_t kReasonsMax = 16;
 
-// Returns true if the group's score on an idle node depends only on that node's devices and capacity.
+}  // namespace
+
 bool scores_idle_nodes_alike(const GroupView& group) {
     return group.volumes.empty() && group.static_ports.empty() && group.properties.empty() &&
            group.affinities.empty() && group.cores == 0;
 }
 
-// Returns true if nothing runs or is reserved on the node, and no fault sets it apart from its peers.
 bool is_idle(const CandidateNode& node) {
     const auto& usage = *node.usage;
     const bool unused = usage.allocs <= 0 && usage.devices.empty() && usage.used == model::Comparable();
     return unused && node.job_groups.empty() && !node.closed && !node.disk_pressure && !node.drain_ahead;
 }
-
-}  // namespace
 
 void MisfitCounts::count(const model::Node& node, const Misfit& misfit, int by) {
     if (!misfit) return;

@@ -13,6 +13,11 @@
 
 namespace drover::server {
 
+// Returns true if the group's score on an idle node depends only on that node's devices and capacity.
+bool scores_idle_nodes_alike(const GroupView& group);
+// Returns true if nothing runs or is reserved on the node, and no fault sets it apart from its peers.
+bool is_idle(const CandidateNode& node);
+
 // Counts the nodes that cannot take an allocation, as the placement metrics show them.
 class MisfitCounts {
  public:

@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/hardware/constraints.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server::detail {
 namespace {
@@ -16,8 +17,10 @@ constexpr int64_t kListedMembersMax = 128;
 
 }  // namespace
 
-void assign_gang_ranks(Work& work, const std::string& gang) {
+void assign_gang_ranks(Work& work, const std::string& gang, const std::vector<std::string>& warnings) {
     model::AllocGang all;
+    if (has(work.state, Feature::GangWarnings))
+        all.mutable_warnings()->Assign(warnings.begin(), warnings.end());
     std::map<std::string, std::pair<int64_t, int64_t>> ranks;  // by group: first rank and count
     for (const auto& group : work.job->task_groups()) {
         if (group.gang() != gang) continue;

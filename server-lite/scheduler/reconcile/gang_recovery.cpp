@@ -12,6 +12,7 @@
 #include "server-lite/scheduler/reconcile/disconnect.h"
 #include "server-lite/scheduler/reconcile/fallback.h"
 #include "server-lite/scheduler/reconcile/gang_end.h"
+#include "server-lite/scheduler/reconcile/gang_incident.h"
 #include "server-lite/scheduler/reconcile/handover.h"
 #include "server-lite/scheduler/reconcile/run_controls.h"
 
@@ -34,6 +35,7 @@ struct GangMember {
     AllocPtr record = nullptr;           // the newest allocation with that name
     std::optional<PlaceWish> wish = {};  // from the reconciler
     Phase phase = Unplaced;
+    bool excused = false;  // it failed or was stopped as a result of an interruption, and so is displaced
 
     bool missing() const { return phase == Failed || phase == Displaced || phase == Abandoned; }
 };
@@ -51,6 +53,11 @@ class PlannedStops {
     void insist(StopWish stop) {
         if (!contains(stop.alloc)) return add(std::move(stop));
         std::ranges::find(wanted_.stop, stop.alloc, &StopWish::alloc)->reason = stop.reason;
+    }
+
+    // Changes the reason of a stop that an earlier plan has made.
+    void revise(const AllocPtr& record, model::StopReason reason) {
+        if (stops_.insert(record).second) wanted_.stop.push_back({record, reason, ""});
     }
 
     void add(StopWish stop) {
@@ -80,7 +87,7 @@ class GangRecovery {
         find_members(allocs);
         if (members_.empty()) return std::nullopt;
         for (auto& member : members_) member.phase = phase_of(member);
-        excuse_failures_after_fault();
+        excuse_failures();
         std::optional<IncompleteGang> out;
         if (end != GangEnd::None)
             finish(end);
@@ -115,7 +122,11 @@ class GangRecovery {
     }
     std::optional<int64_t> retry_time(const GangMember& member) const {
         if (is_forced(member)) return work_.now;
-        return reschedule_time(*member.record->alloc, *member.group, work_.now);
+        if (excused_reschedules_.empty())
+            return reschedule_time(*member.record->alloc, *member.group, work_.now);
+        auto alloc = *member.record->alloc;
+        remove_reschedules(*alloc.mutable_reschedule_tracker(), excused_reschedules_);
+        return reschedule_time(alloc, *member.group, work_.now);
     }
     int64_t rank_of(const GangMember& member) const { return &member - members_.data(); }
 
@@ -173,11 +184,6 @@ class GangRecovery {
         return std::ranges::any_of(members_, [&](const auto& member) { return is_forced(member); });
     }
 
-    bool is_requeued_after_fault(const GangMember& member) const {
-        return member.phase == GangMember::Failed &&
-               model::is_requeued_after_fault(*member.record->alloc, *member.group);
-    }
-
     bool resumes(const GangMember& member) const {
         return member.record && awaits_resumption(work_.state, member.record);
     }
@@ -195,13 +201,37 @@ class GangRecovery {
         return found == members_.end() ? nullptr : &*found;
     }
 
-    // Members that failed along with one whose device failed use no attempt either. Nor do those that miss a
-    // peer whose node has shut down.
-    void excuse_failures_after_fault() {
-        const auto faulty = [&](const GangMember& member) { return is_requeued_after_fault(member); };
-        if (std::ranges::none_of(members_, faulty) && !is_resuming()) return;
+    // A gang that has failed can run again until its members have confirmed their stops, because the
+    // interruption that caused the failure may come to light only then.
+    bool has_failed_for_good() const {
+        const auto allows_requeue = [](const auto& member) { return model::allows_requeue(*member.group); };
+        return std::ranges::count(members_, GangMember::Abandoned, &GangMember::phase) > 0 &&
+               (has_outcome(work_) || !std::ranges::all_of(members_, allows_requeue));
+    }
+
+    // Members that fail because another one was interrupted are interrupted too, and use no attempt.
+    void excuse_failures() {
+        if (work_.job->type() != model::kJobTypeBatch || has_failed_for_good() ||
+            std::ranges::none_of(members_, &GangMember::missing))
+            return;
+        std::vector<AllocPtr> records;
+        for (const auto& member : members_)
+            records.push_back(member.phase == GangMember::Unplaced ? nullptr : member.record);
+        excused_reschedules_ = excused_reschedules(work_.state, records);
+        incident_ = find_gang_incident(work_.state, records, work_.now);
+        if (!incident_) return;
+        for (auto& member : members_) {
+            const bool ended = member.phase == GangMember::Failed || member.phase == GangMember::Abandoned;
+            if (!ended) continue;
+            // The fault itself is counted, which limits how often a program can cause one.
+            member.excused = !model::is_requeued_after_fault(*member.record->alloc, *member.group);
+            member.phase = member.excused ? GangMember::Displaced : GangMember::Failed;
+        }
+        if (std::ranges::none_of(members_, &GangMember::excused)) return;
+        // The others have not outlasted its absence, so it has no gang to return to.
         for (auto& member : members_)
-            if (member.phase == GangMember::Failed && !faulty(member)) member.phase = GangMember::Displaced;
+            if (member.phase == GangMember::Running && is_unreachable(*member.record))
+                member.phase = GangMember::Displaced;
     }
 
     // Workers may fail as soon as the leader's program has ended, while its other tasks still run.
@@ -213,9 +243,13 @@ class GangRecovery {
     // Returns a member that was interrupted and must not run again, if any.
     const GangMember* not_requeued() const {
         if (is_any_forced()) return nullptr;
+        const bool has_failures = std::ranges::count(members_, GangMember::Failed, &GangMember::phase) > 0;
         for (const auto& member : members_) {
             if (model::allows_requeue(*member.group) || !member.record ||
-                member.phase == GangMember::Running || member.phase == GangMember::Complete)
+                member.phase == GangMember::Complete)
+                continue;
+            // A member on a disconnected node can return, unless the others have failed without it.
+            if (member.phase == GangMember::Running && !(has_failures && is_unreachable(*member.record)))
                 continue;
             // A gang that releases its resources while it waits for a reschedule has not been interrupted.
             const auto reason = member.record->brief.stop_reason;
@@ -263,6 +297,11 @@ class GangRecovery {
     }
 
     void fail(const GangMember& culprit, std::string_view reason) {
+        // This reason makes the run's outcome an interruption, whatever the other members have exited with.
+        if (!model::allows_requeue(*culprit.group) && is_unreachable(*culprit.record)) {
+            stops_.add(stop_of(culprit.record, model::STOP_NODE_LOST));
+            if (culprit.phase == GangMember::Abandoned) stops_.revise(culprit.record, model::STOP_NODE_LOST);
+        }
         for (const auto& member : members_)
             if (holds(member)) stops_.add(stop_of(member.record, model::STOP_GANG_FAILED));
         work_.notes.push_back(fmt::format("Gang {:?} failed: rank {} {}, so all members were stopped.",
@@ -276,6 +315,8 @@ class GangRecovery {
     }
 
     std::string cause() const {
+        if (std::ranges::any_of(members_, &GangMember::excused))
+            return fmt::format("rank {} was interrupted", incident_->rank);
         const auto order = [&](const GangMember& member) {
             if (!member.missing()) return std::pair(2, int64_t{0});
             const bool bystander = member.record->brief.stop_reason == model::STOP_GANG_REQUEUED;
@@ -308,6 +349,9 @@ class GangRecovery {
 
     IncompleteGang recover() {
         IncompleteGang out{policy_.name(), cause()};
+        for (const auto& member : members_)
+            if (incident_ && member.missing() && member.record->brief.stop_reason == model::STOP_GANG_FAILED)
+                stops_.revise(member.record, release_reason(member));
         int64_t since = work_.now;
         for (const auto& member : members_)
             if (member.missing()) since = std::min(since, missing_since(member));
@@ -327,24 +371,33 @@ class GangRecovery {
         return out;
     }
 
+    // Later evaluations read from it whether the member uses an attempt.
+    static model::StopReason release_reason(const GangMember& member) {
+        return member.phase == GangMember::Failed ? model::STOP_RESCHEDULED : model::STOP_GANG_REQUEUED;
+    }
+
     void release() {
         for (auto& member : members_) {
             if (!holds(member)) continue;
-            const bool failed = member.phase == GangMember::Failed;
-            stops_.add(stop_of(member.record, failed ? model::STOP_RESCHEDULED : model::STOP_GANG_REQUEUED));
-            if (!failed) member.phase = GangMember::Displaced;
+            stops_.add(stop_of(member.record, release_reason(member)));
+            if (member.phase != GangMember::Failed) member.phase = GangMember::Displaced;
         }
     }
 
     // Tasks read the address of rank 0 only when they start.
     bool leader_moves() const { return members_[0].phase != GangMember::Running || members_[0].wish; }
 
-    // A member keeps its files only if it is placed together with the one that was shut down.
     bool restarts_all() const {
+        // A member keeps its files only if it is placed together with the one that was shut down.
         const auto is_bystander = [&](const GangMember& member) {
             return member.missing() && !resumes(member);
         };
-        return leader_moves() || (is_resuming() && std::ranges::any_of(members_, is_bystander));
+        // The older members do not accept a replacement. This also ends the incident, and its excuses.
+        const auto failed_to_join = [&](const GangMember& member) {
+            return member.excused && member.record->brief.create_time >= incident_->time;
+        };
+        return leader_moves() || std::ranges::any_of(members_, failed_to_join) ||
+               (is_resuming() && std::ranges::any_of(members_, is_bystander));
     }
 
     void place() {
@@ -359,10 +412,12 @@ class GangRecovery {
             PlaceWish wish{member.name, member.group, inherits ? member.record : nullptr, std::nullopt};
             wish.reschedule = member.phase == GangMember::Failed;
             wish.resumes = resuming;
+            wish.excused_reschedules = excused_reschedules_;
             if (holds(member))
-                wish.stop = stop_of(member.record, member.missing() ? model::STOP_RESCHEDULED
-                                                   : member.wish    ? model::STOP_UPDATING
-                                                                    : model::STOP_GANG_RESTARTED);
+                wish.stop = stop_of(member.record, member.excused     ? model::STOP_GANG_REQUEUED
+                                                   : member.missing() ? model::STOP_RESCHEDULED
+                                                   : member.wish      ? model::STOP_UPDATING
+                                                                      : model::STOP_GANG_RESTARTED);
             placed_.insert(&member);
             wanted_.place.push_back(fallback_.resolve(std::move(wish)));
         }
@@ -412,6 +467,8 @@ class GangRecovery {
     const Fallback fallback_{work_.state, work_.job};
     std::vector<GangMember> members_;  // by rank
     std::set<const GangMember*> placed_;
+    std::optional<GangIncident> incident_;
+    std::set<int64_t> excused_reschedules_;
 };
 
 void evaluate_gang_at(Work& work, int64_t at) {

@@ -33,6 +33,7 @@ struct PlaceWish {
     // not hold up the others.
     int64_t updates_max = INT64_MAX;
     bool resumes = false;  // its gang was shut down, and its files are on the node of `previous`
+    std::set<int64_t> excused_reschedules = {};  // not inherited from `previous`; see gang_incident.h
 };
 
 struct LaterWish {   // an allocation is to be looked at again: after its delay, or when its node is given up
