@@ -7,6 +7,7 @@ drover_test(NAME cluster_sim_generated LABEL sim PCH SERVER TIMEOUT 900
     cluster.cpp
     convergence.cpp
     deployments.cpp
+    gang_peers.cpp
     generated_test.cpp
     generator.cpp
     gpu_checks.cpp

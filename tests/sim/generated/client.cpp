@@ -10,6 +10,7 @@
 #include "proto/cluster/restart.pb.h"
 #include "proto/cluster/restore.pb.h"
 #include "tests/sim/generated/availability.h"
+#include "tests/sim/generated/gang_peers.h"
 #include "tests/sim/generated/scenario.h"
 
 namespace drover::server::sim::generated {
@@ -28,6 +29,8 @@ int64_t task_setting(const Attempt& attempt, const Process& process, const std::
 
 void Client::start_process(Attempt& attempt, const std::string& task, const std::string& task_id) {
     auto& process = ledger.start(attempt, task, task_id);
+    if (const int64_t seconds = task_setting(attempt, process, "MISSES_PEERS_IN"))
+        watch_peers(*this, attempt, process, seconds * kSecond);
     const int64_t index =
         model::runs_on_every_node(attempt.alloc->job().type()) ? node_.name().back() - '0' : attempt.index;
     if (task_setting(attempt, process, "BROKEN") != 0 ||
@@ -59,6 +62,7 @@ void Client::exit_process(Attempt& attempt, Process& process, int64_t delay, int
     world.after(delay, [this, &attempt, &process, code] {
         if (!process.running) return;
         process.told_to_stop |= shutting_down_ && process.task != "poststop";
+        attempt.met_shutdown |= shutting_down_ && process.task == "main";
         ledger.exit(attempt, process, code);
         if (runners.contains(attempt.id)) runners.at(attempt.id)->deliver_exits();
     });

@@ -60,6 +60,7 @@ const std::vector<JobFeature> kJobFeatures = {
     {"bB", "launch=periodic|dispatch"},
     {"sS", "parallel=1|2 auto-revert?"},
     {"s", "parallel=1 canary=1|2 auto-promote? auto-revert?", "gang"},
+    {"b", "gang=together misses-peers=1|1|8|45 requeue? reschedules=1?", "array"},
 };
 
 // The steps of a row have the same job and node. They keep their order, and other steps can come between
@@ -152,6 +153,16 @@ const std::vector<std::vector<std::string_view>> kTeamWork = {
     {"cordon node", "undrain node"},
 };
 
+// Other seeds run a gang whose ranks need each other, and mostly interrupt it.
+constexpr std::string_view kTrainingGang =
+    "run count=2|3 runs=60|150 gang=together misses-peers=1|1|8|45 requeue? reschedules=1? placement=spread";
+const std::vector<std::vector<std::string_view>> kInterruptions = {
+    {"stop-alloc job pick=0|1|2"},
+    {"drain node deadline=1", "undrain node"},
+    {"shut-down node", "boot node"},
+    {"power-off node", "wait s=40", "boot node"},
+};
+
 class Generator {
  public:
     explicit Generator(uint64_t seed) : seed_(seed), random_(seed) {
@@ -172,6 +183,8 @@ class Generator {
         }
         if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());
         if (has_teams_) operations_.insert(operations_.end(), kTeamWork.begin(), kTeamWork.end());
+        if (training_) operations_.insert(operations_.end(), kInterruptions.begin(), kInterruptions.end());
+        if (training_) types_["a"] = 'b';
         if (!crowded_) return;
         features_.push_back({"sbSB", "priority=20|50|80"});
         operations_.push_back({"stop job"});
@@ -299,6 +312,10 @@ class Generator {
         if (name == "a" || std::tolower(types_.at("a")) != 'b') step.settings.erase("needs");
         if (routine_ && name == "a" && type == 's' && types_.contains("migration"))
             step.settings["needs"] = "migration";
+        if (training_ && name == "a") {
+            for (const auto& [key, value] : choose(kTrainingGang).settings) step.settings[key] = value;
+            step.settings.erase("array");
+        }
         if (crowded_) step.settings.try_emplace("memory", "900");
         return step;
     }
@@ -322,6 +339,7 @@ class Generator {
     const char usual_type_ = pick_type();
     const bool crowded_ = pick(3) == 0, hurried_ = pick(2) == 0;
     const bool routine_ = seed_ % 6 == 0;
+    const bool training_ = seed_ % 12 == 5;
     std::vector<JobFeature> features_;
     std::vector<std::vector<std::string_view>> operations_;
     bool mixed_ = false;

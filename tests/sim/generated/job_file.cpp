@@ -106,6 +106,7 @@ class JobFile {
         if (name != "main") return add("}; resources {; cpu = 10; memory = 10; }; }");
         add("stagger", "STAGGER = '%'");
         add("fails", "FAILS = '%'");
+        if (step_.has("gang")) add("misses-peers", "MISSES_PEERS_IN = '%'");
         add("}; resources {");
         add("memory", "memory = %");
         add("cores", "cores = %");

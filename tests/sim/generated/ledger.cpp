@@ -219,7 +219,7 @@ void Ledger::check_gang_files(const Attempt& attempt, const Attempt& last) {
     std::map<std::string, std::string> node_of;  // by slot
     for (const auto& [id, other] : attempts) {
         if (other.job_id != attempt.job_id) continue;
-        was_shut_down = was_shut_down || other.shut_down;
+        was_shut_down = was_shut_down || other.shut_down || other.met_shutdown;
         has_moved = has_moved || node_of.try_emplace(other.slot, other.node).first->second != other.node;
     }
     if (attempt.inherited_disk)

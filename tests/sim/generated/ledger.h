@@ -20,6 +20,7 @@ struct Process {
     bool running = true;
     std::optional<int> exit_code = {};  // none after a power loss
     int64_t started_at = 0, ended_at = 0;
+    bool missed_peer = false;  // it exits because another rank has disappeared
 };
 
 // One allocation.
@@ -44,8 +45,9 @@ struct Attempt {
     int64_t reported_at = 0;  // when the servers stored its end
     int64_t taken_at = 0;     // when an update, a drain or a rolling restart last took it out of service
     int64_t restart_began_at = 0;
-    int64_t requeued_at = 0;  // when a shutdown last requeued it in place
-    bool shut_down = false;   // a shutdown ended it, and its gang is to resume
+    int64_t requeued_at = 0;    // when a shutdown last requeued it in place
+    bool shut_down = false;     // a shutdown ended it, and its gang is to resume
+    bool met_shutdown = false;  // one stopped its main task, even if a stop or a power loss came in between
     bool was_healthy = false, stopped_by_hand = false;
     bool displaces_healthy = false;  // an update placed it instead of one that had been healthy
 

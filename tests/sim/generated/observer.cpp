@@ -7,6 +7,7 @@
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
 #include "tests/sim/generated/deployments.h"
+#include "tests/sim/generated/gang_peers.h"
 
 namespace drover::server::sim::generated {
 
@@ -81,6 +82,7 @@ void Observer::observe() {
         if (job->run_number() != 0) check_run_numbers(*job);
         check_deployment(cluster_.ledger, *state, *job);
         check_waiting_service(cluster_.ledger, *state, *job);
+        if (is_run(*job)) check_interrupted_gang(cluster_.ledger, *state, *job);
         if (is_run(*job) && (nodes_changed || forgotten_since_.contains(job->id()) ||
                              state->summaries.get(key) != last_->summaries.get(key)))
             observe_run(*state, *job);
