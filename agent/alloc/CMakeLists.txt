@@ -21,6 +21,7 @@ drover_room(NAME agent_alloc_machine ROOM agent PCH FULL DEPS base model SUBS ag
     alloc_machine_shutdown.cpp
     alloc_machine_stop.cpp
     alloc_spec.cpp
+    node_fault.cpp
     start_gate.cpp
 )
 drover_test(NAME agent_alloc_machine PCH FULL DEPS agent_alloc_machine

@@ -110,7 +110,11 @@ void AllocMachine::build_dirs() {
 
 void AllocMachine::on(const alloc_event::DirsBuilt& built) {
     if (phase_ != Phase::Building) return;
-    if (!built.error.empty()) record_.set_setup_error(built.error);
+    if (!built.error.empty()) {
+        record_.set_setup_error(built.error);
+        for (const auto& task : tasks_)
+            if (!task.begun) send(task.name, task_event::Note{events::node_not_prepared(now_ns_)});
+    }
     prepare_hooks();
 }
 

@@ -185,6 +185,9 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
             *update->mutable_task_states() = alloc.task_states();
             for (auto& [name, state] : *update->mutable_task_states())
                 state.set_state(std::string(model::kTaskStateDead));
+            const auto has_started = [](const auto& task) { return task.second.started_at() != 0; };
+            if (std::ranges::none_of(alloc.task_states(), has_started))
+                update->set_node_fault(model::NODE_FAULT_NOT_STARTED);
             report_(std::move(update));
         }
         return;

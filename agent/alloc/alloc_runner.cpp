@@ -5,6 +5,7 @@
 
 #include "agent/alloc/alloc_spec.h"
 #include "agent/alloc/docker_routing.h"
+#include "agent/alloc/node_fault.h"
 #include "agent/common/client_config.h"
 #include "agent/common/failpoint.h"
 #include "agent/integrations/common/tokens.h"
@@ -167,6 +168,9 @@ void AllocRunner::perform(const alloc_action::ArmTimer& action) {
 void AllocRunner::perform(const alloc_action::PrepareHooks&) {
     hooks_->prestart(on_strand([](AllocRunner& self, size_t row, const Status& status) {
         self.log_hook("prestart hook failed", row, status);
+        if (!status && self.deps_.hooks[row].blame == HookBlame::Node && !self.has_run() &&
+            events::is_node_error(status.error()))
+            self.emit_event(events::node_not_prepared(unix_now()));
         self.input(alloc_event::HooksReady{error_text(status)});
     }));
 }
@@ -260,6 +264,7 @@ void AllocRunner::perform(const alloc_action::Report&) {
     machine_.write_status(views(), *update);
     for (const auto& [name, task] : tasks_)
         (*update->mutable_task_states())[name] = task->machine().record().state();
+    write_node_fault(*update);
     // On the host's network the status is empty rather than null, because API clients dereference it.
     const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
     if (group && isolated_mode(*group).empty()) update->mutable_network_status();
@@ -285,6 +290,7 @@ model::Allocation AllocRunner::current() const {
     machine_.write_status(views(), alloc);
     for (const auto& [name, task] : tasks_)
         (*alloc.mutable_task_states())[name] = task->machine().record().state();
+    write_node_fault(alloc);
     return alloc;
 }
 

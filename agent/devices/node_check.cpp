@@ -80,6 +80,11 @@ bool NodeCheck::is_running() const {
     return running_;
 }
 
+bool NodeCheck::has_failed() const {
+    const std::lock_guard lock(mutex_);
+    return !stopping_ && !failure_.empty();  // a stop cuts the run short
+}
+
 void NodeCheck::apply(model::Node& node) {
     if (program_.empty()) return;
     const std::lock_guard lock(mutex_);

@@ -30,6 +30,7 @@ class NodeCheck {
     // Calls `done` after the current run. Returns false, and drops `done`, if there is none.
     bool await_run(Callback done);
     bool is_running() const;
+    bool has_failed() const;  // in its latest run
     // Reports a failure. Also withholds each GPU that has become healthy until the next run, and requests
     // that run.
     void apply(model::Node& node);

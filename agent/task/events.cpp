@@ -274,6 +274,21 @@ model::TaskEvent as_device_fault(model::TaskEvent event, bool batch) {
     return batch ? as_interruption(event) : event;
 }
 
+model::TaskEvent as_node_fault(model::TaskEvent event) {
+    (*event.mutable_details())[kNodeFaultDetail] = "true";
+    return event;
+}
+
+model::TaskEvent node_not_prepared(int64_t now_ns) {
+    return as_node_fault(with_message(now_ns, "Node Fault", "The node could not prepare the allocation"));
+}
+
+model::TaskEvent node_check_failed(int64_t now_ns) {
+    auto event = with_message(now_ns, "Node Fault", "The node's check failed afterwards; see drover health");
+    (*event.mutable_details())[kCheckFailedDetail] = "true";
+    return event;
+}
+
 model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause) {
     return as_interruption(
         not_restarting(now_ns, fmt::format("{}, so the group's requeue setting applies", cause)));

@@ -7,6 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/result.h"
+
 namespace drover::model {
 class TaskEvent;
 class TaskState;
@@ -60,6 +62,16 @@ model::TaskEvent device_failed(int64_t now_ns, std::string_view message);
 model::TaskEvent as_interruption(model::TaskEvent event);
 // Marks a failure that a device caused. For a batch task, that is an interruption.
 model::TaskEvent as_device_fault(model::TaskEvent event, bool batch);
+// Keys in an event's details: the node kept the task from starting, or its check failed after the task.
+inline constexpr const char* kNodeFaultDetail = "node_fault";
+inline constexpr const char* kCheckFailedDetail = "node_check_failed";
+model::TaskEvent as_node_fault(model::TaskEvent event);
+model::TaskEvent node_not_prepared(int64_t now_ns);  // a node fault; the allocation's error follows
+model::TaskEvent node_check_failed(int64_t now_ns);
+// Returns false for an error of the node's own setup steps that the job has caused after all.
+inline bool is_node_error(const Error& error) {
+    return error.code() != Code::InvalidArgument && error.code() != Code::PermissionDenied;
+}
 model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause);  // an interruption
 model::TaskEvent as_shutdown(model::TaskEvent event);  // marks a shutdown that ends the allocation
 model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns);  // 0 for a forced stop

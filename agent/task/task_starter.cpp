@@ -26,6 +26,10 @@
 namespace drover::agent {
 namespace {
 
+model::TaskEvent driver_unavailable(const Error& error) {
+    return events::as_node_fault(events::driver_failure(unix_now(), error.message()));
+}
+
 // Returns "" if nothing was written since the given time.
 Result<std::string> last_stderr_line(const AllocDir& dir, const std::string& task, int64_t since_ns) {
     constexpr uint64_t kLineBytesMax = 400;
@@ -85,12 +89,11 @@ void TaskStarter::set_up() {
 void TaskStarter::ask_capabilities() {
     progress_.wait_for("the driver to respond");
     const auto driver = task_.driver();
-    if (!driver) return setup_failed(events::driver_failure(unix_now(), driver.error().message()), Retry::No);
+    if (!driver) return setup_failed(driver_unavailable(driver.error()), Retry::No);
     (*driver)->capabilities(task_.on_strand([this](Result<sdk::Capabilities> capabilities) {
         if (capabilities) return find_earlier_copy(std::move(*capabilities));
         const Error& error = capabilities.error();
-        setup_failed(events::driver_failure(unix_now(), error.message()),
-                     plugin_lost(error) ? Retry::Yes : error.retry());
+        setup_failed(driver_unavailable(error), plugin_lost(error) ? Retry::Yes : error.retry());
     }));
 }
 
@@ -138,6 +141,8 @@ void TaskStarter::hook_failed(const Hook& hook, const Error& error) {
         return setup_failed(events::as_device_fault(events::setup_failure(unix_now(), message),
                                                     model::runs_to_completion(task_.alloc()->job().type())),
                             Retry::No);
+    if (hook.failure == HookFailure::Node && events::is_node_error(error))
+        return setup_failed(events::as_node_fault(events::setup_failure(unix_now(), message)), error.retry());
     setup_failed(hook.failure == HookFailure::Validation ? events::failed_validation(unix_now(), message)
                                                          : events::setup_failure(unix_now(), message),
                  error.retry());
@@ -146,15 +151,14 @@ void TaskStarter::hook_failed(const Hook& hook, const Error& error) {
 void TaskStarter::decode_config() {
     progress_.wait_for("the driver to respond");
     const auto driver = task_.driver();
-    if (!driver) return setup_failed(events::driver_failure(unix_now(), driver.error().message()), Retry::No);
+    if (!driver) return setup_failed(driver_unavailable(driver.error()), Retry::No);
     const auto context = hooks_.context();
     auto config = std::shared_ptr<const model::MapValue>(task_.alloc(), &task_.task().config());
     if (context->driver_config) config = std::move(context->driver_config);
     auto decoded = task_.on_strand([this, context](Result<std::string> result) {
         if (!result) {
             const Error& error = result.error();
-            if (plugin_lost(error))
-                return setup_failed(events::driver_failure(unix_now(), error.message()), Retry::Yes);
+            if (plugin_lost(error)) return setup_failed(driver_unavailable(error), Retry::Yes);
             return setup_failed(events::failed_validation(unix_now(), error.message()), Retry::No);
         }
         save_start_environment(task_.deps().tokens->secrets(), *context);

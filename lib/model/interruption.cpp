@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "model/endings.h"
 #include "model/gangs.h"
@@ -13,6 +14,7 @@ namespace drover::model {
 namespace {
 
 constexpr int64_t kFaultRequeuesMax = 5;
+constexpr int64_t kFaultRequeueDelayNs = 10 * kSecond;
 
 }  // namespace
 
@@ -35,12 +37,27 @@ bool is_shut_down(const Allocation& alloc) {
 }
 
 bool counts_as_fault(const Allocation& alloc) {
-    return alloc.end_cause() != END_DISCONNECTED && !is_shut_down(alloc);
+    return alloc.node_fault() != NODE_FAULT_NONE || (alloc.end_cause() != END_DISCONNECTED && !is_shut_down(alloc));
 }
 
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group) {
-    return allows_requeue(group) && ended_by_interruption(alloc) &&
-           (!counts_as_fault(alloc) || fault_requeues(alloc.reschedule_tracker()) < kFaultRequeuesMax);
+    const bool has_excuse_left = fault_requeues(alloc.reschedule_tracker()) < kFaultRequeuesMax;
+    if (alloc.node_fault() == NODE_FAULT_NOT_STARTED) return has_excuse_left;
+    if (alloc.node_fault() == NODE_FAULT_CHECK_FAILED) {
+        // The tasks have run, so the job must permit a repeat in one way or the other.
+        const auto& policy = group.reschedule_policy();
+        return has_excuse_left && (allows_requeue(group) || policy.attempts() > 0 || policy.unlimited());
+    }
+    return allows_requeue(group) && ended_by_interruption(alloc) && (!counts_as_fault(alloc) || has_excuse_left);
+}
+
+int64_t fault_requeue_delay(const Allocation& alloc) {
+    const int64_t earlier = std::clamp<int64_t>(fault_requeues(alloc.reschedule_tracker()), 0, kFaultRequeuesMax);
+    return kFaultRequeueDelayNs * ((int64_t{1} << earlier) - 1);
+}
+
+bool was_interrupted_before_start(const Allocation& alloc) {
+    return alloc.node_fault() == NODE_FAULT_NOT_STARTED && is_interruption(stop_reason(alloc));
 }
 
 bool keeps_files_after_shutdown(const TaskGroup& group) {

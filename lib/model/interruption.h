@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Batch allocations that fail through no fault of their own: a device failed, or the node shut down or was
-// cut off.
+// Batch allocations that fail through no fault of their own: a device or the node failed, or the node shut
+// down or was cut off.
 #pragma once
+#include <cstdint>
 #include <string_view>
 
 #include "model/fwd.h"
@@ -27,9 +28,15 @@ bool is_shut_down(const Allocation& alloc);
 // Returns false if the allocation was interrupted by something that its program cannot have caused.
 bool counts_as_fault(const Allocation& alloc);
 
-// Returns true if the allocation is replaced at once, without using a reschedule attempt. This happens after
-// only a few faults, because a program that causes device faults would otherwise disable every device.
+// Returns true if the allocation is replaced without using a reschedule attempt. This happens after only a few
+// faults, because a program that causes them would otherwise disable every device or node.
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group);
+// Returns how long such a replacement waits after a fault that the allocation's node_fault names.
+int64_t fault_requeue_delay(const Allocation& alloc);
+
+// Returns true if a preemption, a drain or the like stopped the allocation before any task had started. It
+// then runs again even with `requeue = false`.
+bool was_interrupted_before_start(const Allocation& alloc);
 
 // Returns true if a requeue after an orderly shutdown keeps the group's files, as for `drover submit
 // -requeue`. A Slurm job's files are not in its allocation.

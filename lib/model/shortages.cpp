@@ -21,6 +21,7 @@ constexpr std::string_view kDistinctPropertyPrefix = "distinct_property";
 ShortageKind shortage_kind(const Shortage& shortage) {
     const std::string_view what = shortage.what();
     if (what == kRestoreShortage) return ShortageKind::Restore;
+    if (what == kOtherNodeShortage) return ShortageKind::OtherNode;
     if (what == kReservedShortage) return ShortageKind::Reserved;
     if (what == kQueueTurn) return ShortageKind::QueueTurn;
     if (what.starts_with(kGangPrefix)) return ShortageKind::Gang;

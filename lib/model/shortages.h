@@ -18,6 +18,7 @@ enum class ShortageKind {
     Restore,          // placement waits for nodes that are missing since a snapshot restore
     Reserved,         // the capacity is reserved for a job ahead in the queue
     QueueTurn,        // there is capacity, but other waiting jobs are offered it first
+    OtherNode,        // the job avoids a node for a while, because it has failed there
     Constraint,       // a constraint on a node attribute; `found` has the nodes' values
     UnhealthyDriver,  // some node has the driver, but it is unhealthy
 };
@@ -26,6 +27,7 @@ ShortageKind shortage_kind(const Shortage& shortage);
 // Values of Shortage.what.
 inline constexpr char kRestoreShortage[] = "snapshot restore";
 inline constexpr char kReservedShortage[] = "free capacity";
+inline constexpr char kOtherNodeShortage[] = "another node";
 Shortage queue_turn_shortage();
 std::string gang_shortage(std::string_view gang);
 std::string driver_shortage(std::string_view driver);

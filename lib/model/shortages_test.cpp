@@ -19,6 +19,7 @@ TEST(Shortages, WrittenShortagesHaveTheirKind) {
     const std::tuple<std::string, std::string, ShortageKind> cases[] = {
         {gang_shortage("ring"), "gang ring", ShortageKind::Gang},
         {kRestoreShortage, "snapshot restore", ShortageKind::Restore},
+        {kOtherNodeShortage, "another node", ShortageKind::OtherNode},
         {kReservedShortage, "free capacity", ShortageKind::Reserved},
         {driver_shortage("exec"), "driver exec", ShortageKind::Other},
     };

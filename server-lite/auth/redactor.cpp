@@ -34,7 +34,7 @@ void Redactor::redact_nodes(model::Evaluation& eval) const {
     const auto about_nodes = [](const auto& shortage) {
         const auto kind = model::shortage_kind(shortage);
         return kind != model::ShortageKind::Gang && kind != model::ShortageKind::Reserved &&
-               kind != model::ShortageKind::QueueTurn;
+               kind != model::ShortageKind::QueueTurn && kind != model::ShortageKind::OtherNode;
     };
     for (auto& [group, metric] : *eval.mutable_failed_tg_allocs()) {
         auto& shortages = *metric.mutable_shortages();

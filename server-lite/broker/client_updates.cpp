@@ -8,6 +8,7 @@
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/replica/replica.h"
+#include "server-lite/runs/attempts.h"
 #include "server-lite/scheduler/reconcile/gang_incident.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/scheduler/reconcile/rollout.h"
@@ -78,6 +79,8 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
     failed.set_client_status(update.client_status());
     failed.set_modify_time(now);
     failed.set_end_cause(update.end_cause());
+    failed.set_node_fault(update.node_fault());
+    accept_node_fault(state, record, failed);
     *failed.mutable_task_states() = update.task_states();
     return group && reschedule_time(failed, *group, now) ? model::kTriggerRetryFailedAlloc : "";
 }

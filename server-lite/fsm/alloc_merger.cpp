@@ -6,6 +6,8 @@
 #include "model/endings.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/runs/attempts.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 #include "server-lite/state/pending_eval.h"
 #include "server-lite/state/restore.h"
@@ -65,6 +67,10 @@ bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen)
 
 void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, const JobPtr& runs) {
     const auto& seen = held.alloc();
+    if (const auto known = w_.state().alloc(seen.id()); known && source_ == Source::Node)
+        accept_node_fault(w_.state(), *known, *held.mutable_alloc());
+    else if (source_ == Source::Node || !has(w_.state(), Feature::NodeFaults))
+        held.mutable_alloc()->clear_node_fault();
     if (seen.node_id() != node.id() || seen.create_index() == 0) return;
     if (const auto record = w_.state().alloc(seen.id())) {
         if (record->brief.node_id == node.id()) update(record, seen);
@@ -108,6 +114,7 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
             alloc.set_client_status(seen.client_status());
             alloc.set_client_description(seen.client_description());
             alloc.set_end_cause(seen.end_cause());
+            alloc.set_node_fault(seen.node_fault());
             *alloc.mutable_task_states() = seen.task_states();
             if (source_ == Source::Servers) *alloc.mutable_alloc_states() = seen.alloc_states();
             if (seen.deployment_id() != alloc.deployment_id() || !seen.deployment_status().has_healthy())

@@ -73,6 +73,7 @@ void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr&
     const auto old = found->alloc.without(kAllocMetrics | kAllocResources);
     model::Allocation alloc = update;
     alloc.set_end_cause(old.end_cause());
+    alloc.set_node_fault(old.node_fault());
     *alloc.mutable_task_states() = old.task_states();
     alloc.set_next_allocation(old.next_allocation());
     alloc.set_client_status(old.client_status());
@@ -119,6 +120,10 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
                       Allocation::kTaskStatesFieldNumber, Allocation::kModifyIndexFieldNumber,
                       Allocation::kModifyTimeFieldNumber, Allocation::kEndCauseFieldNumber});
     patch.Clear();
+    accept_node_fault(w.state(), found, update);
+    patch.set_node_fault(update.node_fault());
+    if (update.node_fault() != model::NODE_FAULT_NONE)
+        replaced |= alloc_fields({Allocation::kNodeFaultFieldNumber});
     if (has(w.state(), Feature::EndReasons))
         patch.set_end_cause(model::reported_end_cause(update, found.brief.stop_reason));
     patch.set_client_status(update.client_status());

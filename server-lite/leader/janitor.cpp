@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/interruption.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/fsm/ledger.h"
@@ -53,6 +54,7 @@ bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cut
         lacks_successor(alloc))
         return false;
     if (model::server_terminal(alloc) || alloc.client_status() != model::kAllocClientFailed) return true;
+    if (model::is_requeued_after_fault(alloc, *group) && job->type() == model::kJobTypeBatch) return false;
     if (!group->has_reschedule_policy()) return true;
     const auto& policy = group->reschedule_policy();
     if (policy.unlimited()) return false;

@@ -10,6 +10,8 @@ namespace drover::server {
 bool timed_out(const AllocRecord& record);
 // Returns the outcome (model/runs.h) of an allocation that has ended or is lost.
 std::string_view attempt_outcome(const AllocRecord& record);
+// Clears the node's fault from a client's report about `record`, unless it can be believed and stored.
+void accept_node_fault(const State& state, const AllocRecord& record, model::Allocation& report);
 // Returns true if the allocation was stopped in favour of another one of its index.
 bool is_duplicate(const AllocRecord& record);
 // Returns true if a sysbatch allocation ended because of a fault on its node, such as a failed device. Its

@@ -74,6 +74,7 @@ const AllocRecord* last_attempt(const model::Job& job, std::span<const AllocPtr>
     }
     if (!last || job.stop()) return last;
     const auto reason = last->brief.stop_reason;
+    if (model::is_interruption(reason) && model::was_interrupted_before_start(*last->alloc)) return nullptr;
     return reason == model::STOP_NOT_NEEDED || reason == model::STOP_UPDATING ||
                    reason == model::STOP_RESCHEDULED
                ? nullptr

@@ -63,6 +63,7 @@ drover_server_module(LIBS re2
     reconcile/handover.cpp
     reconcile/kept_capacity.cpp
     reconcile/multiregion.cpp
+    reconcile/node_avoidance.cpp
     reconcile/prefetch.cpp
     reconcile/reconcile.cpp
     reconcile/reconcile_updates.cpp

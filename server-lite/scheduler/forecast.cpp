@@ -578,7 +578,10 @@ model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
     auto forecast = Forecaster(input, job).run(failed);
     if (forecast.outcome() != model::Forecast::NEVER_FITS && forecast.outcome() != model::Forecast::SERVICES)
         return forecast;
-    if (auto change = awaited_change(input, job, failed, forecast.outcome()); !change.empty()) {
+    if (!describe_avoidance(failed).empty()) {  // the forecast does not simulate that a node opens again
+        forecast.set_outcome(model::Forecast::UNKNOWN);
+        forecast.clear_description();
+    } else if (auto change = awaited_change(input, job, failed, forecast.outcome()); !change.empty()) {
         forecast.set_outcome(model::Forecast::NODES);
         forecast.set_description(std::move(change));
     }

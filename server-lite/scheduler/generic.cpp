@@ -11,6 +11,7 @@
 #include "server-lite/scheduler/reconcile/gang_incident.h"
 #include "server-lite/scheduler/reconcile/gang_ranks.h"
 #include "server-lite/scheduler/reconcile/gang_recovery.h"
+#include "server-lite/scheduler/reconcile/node_avoidance.h"
 #include "server-lite/scheduler/reconcile/prefetch.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/scheduler/reconcile/restore_wait.h"
@@ -46,7 +47,8 @@ bool restarts_in_place(const PlaceWish& wish) {
 
 class Placements {
  public:
-    Placements(Work& work, const Steer& steer) : work_(work), plan_(work.out.plan), steer_(steer) {}
+    Placements(Work& work, const Steer& steer, NodeAvoidance& avoidance)
+        : work_(work), plan_(work.out.plan), steer_(steer), avoidance_(avoidance) {}
 
     void run(std::vector<PlaceWish> wishes) {
         // What keeps the job as it is goes first, then what makes room for itself, before others take the
@@ -130,11 +132,12 @@ class Placements {
         if (work_.prefetch->holds(wish)) return true;
         const auto& group = *wish.group;
         // The first failure speaks for the rest of the group, except for those that make room themselves.
-        if (work_.failed.contains(group.name()) && !makes_room(wish)) {
+        if (work_.failed.contains(group.name()) && !makes_room(wish) && !avoidance_.has_untried_node(wish)) {
             add_failure(work_, group.name(), {});
             return false;
         }
         Placer& placer = *work_.placer;
+        avoidance_.apply(wish);
         if (wish.stop) placer.stopped(*wish.stop->alloc);
         PlaceRequest request{&group, penalty_nodes(wish), "", "", wish.name};
         request.penalty_nodes.insert(work_.silent_nodes.begin(), work_.silent_nodes.end());
@@ -156,6 +159,7 @@ class Placements {
         if (!option) {
             if (wish.stop) placer.restored(*wish.stop->alloc);
             add_failure(work_, group.name(), std::move(metric));
+            avoidance_.failed(wish);
             return false;
         }
         auto alloc = new_alloc(work_, group, wish.name, std::move(*option), std::move(metric));
@@ -180,6 +184,7 @@ class Placements {
         if (makes_room(wish) && rolls(group) && alloc.node_id() != wish.stop->alloc->brief.node_id)
             plan_.set_all_at_once(true);
         placer.placed(alloc);
+        avoidance_.placed(wish, alloc.node_id());
         *plan_.add_placements() = std::move(alloc);
         return true;
     }
@@ -187,6 +192,7 @@ class Placements {
     void place_gang(const std::string& gang, std::vector<const PlaceWish*> wishes) {
         if (std::ranges::any_of(wishes, [&](const PlaceWish* wish) { return work_.prefetch->holds(*wish); }))
             return;
+        avoidance_.apply(*wishes.front());
         const auto& policy = model::gang_policy(*work_.job, gang);
         // Members that stay on their nodes go first, so that no other member takes their capacity.
         if (policy.recovery() == model::kRecoveryTogether)
@@ -335,6 +341,7 @@ class Placements {
     Work& work_;
     cmd::Plan& plan_;
     const Steer& steer_;
+    NodeAvoidance& avoidance_;
     VersionPlacers placers_{work_};
     std::set<std::string> postponed_;  // groups; see exceeds_turn()
     GroupCounts updates_;  // placed, or waiting for their images
@@ -373,7 +380,9 @@ void schedule_generic(Work& work, const Steer& steer) {
     for (const auto& record : wanted.disconnected) work.out.plan.add_disconnected(record->alloc->id());
     for (const auto& record : wanted.reconnected) work.out.plan.add_reconnected(record->alloc->id());
     add_follow_ups(work, std::move(wanted.later));
-    Placements(work, steer).run(std::move(wanted.place));
+    NodeAvoidance avoidance(work, wanted.place);
+    Placements(work, steer, avoidance).run(std::move(wanted.place));
+    avoidance.follow_up();
     if (work.placer) set_gang_deadlines(work);
     if (work.placer) count_earlier_attempts(work);
     report_restore_wait(work, restore_wait);

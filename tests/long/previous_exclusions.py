@@ -37,9 +37,18 @@ EXCLUDED_CASES = {
         "MachineSetup.test_outage_of_the_profiles_server":
             "requires the CLI to give up when the profile's server refuses the connection, although another is up",
     },
+    "gpus": {
+        "EightH200.test_a_sweep_avoids_only_a_node_that_fails_alone": "requires a broken node to fail three indexes at once",
+    },
     "gpu_containers": {
         "Containers.test_two_device_blocks_and_shared_memory_as_large_as_the_task":
             "requires a job's CUDA_VISIBLE_DEVICES to hide one of its two assigned GPUs",
+    },
+    "gpu_health": {
+        "Health.test_a_sweep_leaves_a_node_that_breaks_and_later_tries_it_again":
+            "requires a broken node to fail a fourth index without a delay",
+        "Health.test_a_sweep_leaves_a_node_with_one_broken_gpu_even_if_the_good_node_is_closed":
+            "requires three lost indexes before the node is reported",
     },
     "images": {
         "RootArtifacts.test_a_full_disk_fails_the_extraction": "calls the private helper drover-confined",

@@ -68,10 +68,13 @@ class AllocControl {
     virtual void health_changed() = 0;  // re-evaluates deployment health after a check result changed
 };
 
+enum class HookBlame : uint8_t { Job, Node };
+
 struct AllocHook {
     const char* name;
     // Returns null if the allocation does not need the hook.
     std::function<std::shared_ptr<LifecycleHook>(AllocControl&)> make;
+    HookBlame blame = HookBlame::Job;  // for a failed prestart()
 };
 
 bool has_sticky_disk(const model::Allocation& alloc);

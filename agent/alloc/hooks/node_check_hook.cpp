@@ -3,6 +3,8 @@
 #include "agent/alloc/hooks/factories.h"
 #include "agent/devices/gpu_monitor.h"
 #include "agent/devices/node_check.h"
+#include "agent/task/events.h"
+#include "base/clock.h"
 
 namespace drover::agent {
 namespace {
@@ -27,7 +29,11 @@ class NodeCheckHook final : public LifecycleHook, public std::enable_shared_from
         if (!std::exchange(holds_devices_, false)) return done({});
         gpus_.remove(control_.alloc()->id());
         if (!control_.has_run() || control_.alloc()->desired_transition().force_stop()) return done({});
-        check_.run_soon([done = std::move(done)] { done({}); });
+        stopped_ = std::move(done);
+        check_.run_soon(callback_on(control_.strand(), weak_from_this(), [](NodeCheckHook& self) {
+            if (self.check_.has_failed()) self.control_.emit_event(events::node_check_failed(unix_now()));
+            std::exchange(self.stopped_, nullptr)({});
+        }));
     }
 
  private:
@@ -41,7 +47,7 @@ class NodeCheckHook final : public LifecycleHook, public std::enable_shared_from
     AllocControl& control_;
     GpuMonitor& gpus_;
     NodeCheck& check_;
-    Done waiting_;
+    Done waiting_, stopped_;
     bool holds_devices_ = false;
 };
 

@@ -95,7 +95,12 @@ struct TaskContext {
 // Returns true for exec and java tasks, whose root file system and users come from the host.
 bool is_host_container(const model::Task& task);
 
-enum class HookFailure { Setup, Validation, Download };
+enum class HookFailure {
+    Setup,
+    Node,
+    Validation,
+    Download
+};  // Node: a setup failure that is the node's fault
 
 // A LifecycleHook's interface to its task. Use it only on the allocation's strand.
 class TaskControl {

@@ -234,6 +234,24 @@ void add_gpu_overuse(const State& state, const model::Node& node, const Heartbea
     }
 }
 
+void add_avoided_nodes(const State& state, const model::Job& job, TrackedTime& time, ProblemVector& out) {
+    if (job.status() == model::kJobStatusDead || !has_failed_attempt(state, job)) return;
+    const auto summary = state.summary(job.namespace_(), job.id());
+    std::set<std::string> names;
+    for (const auto& [group, suspects] : find_suspects(state, job, time.now())) {
+        const bool waits =
+            summary && summary->summary().contains(group) && summary->summary().at(group).queued() > 0;
+        for (const auto& [id, suspect] : suspects.nodes)
+            if (suspects.throttled && (waits || suspect.failures >= kFailuresToBlame))
+                names.insert(suspect.node->name());
+    }
+    for (const auto& name : names)
+        ProblemSubject(out, job).add("node-avoided", kSeverityWarning,
+                                     fmt::format("The job keeps failing on node {:?}, which gets one index at a "
+                                                 "time, after a growing delay. Run on that node: drover doctor",
+                                                 name));
+}
+
 }  // namespace
 
 ProblemVector find_evacuation_problems(const State& state, int64_t now) {
@@ -252,13 +270,7 @@ ProblemVector find_job_problems(const State& state, std::string_view key, Tracke
     const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
                               state.job(job->namespace_(), job->parent_id());
     if (job->stop() || finished_run) return out;
-    if (job->type() == model::kJobTypeBatch && job->status() != model::kJobStatusDead)
-        for (const auto& node : avoided_nodes(state, *job, state.job_allocs(job->namespace_(), job->id())))
-            ProblemSubject(out, *job).add(
-                "node-avoided", kSeverityWarning,
-                fmt::format("The job avoids node {:?}, where it keeps failing while it works elsewhere. "
-                            "Run on that node: drover doctor",
-                            node->name()));
+    add_avoided_nodes(state, *job, time, out);
     for (const auto& blocker : job_blockers(state, job, job_health(state, *job), time, forecasts))
         if (blocker.severity != JobBlocker::Routine) ProblemSubject(out, *job).add(blocker);
     return out;

@@ -2,113 +2,218 @@
 #include "server-lite/scheduler/place/avoided_nodes.h"
 
 #include "model/endings.h"
-#include "model/node_faults.h"
+#include "model/shortages.h"
 #include "model/status.h"
+#include "server-lite/runs/run_slots.h"
+#include "server-lite/scheduler/hardware/amounts.h"
+#include "server-lite/scheduler/place/node_fit.h"
 
 namespace drover::server {
 namespace {
 
-constexpr int kFailuresToAvoid = 3;
+// An allocation that has run for longer shows that its node works, however it ends.
+constexpr int64_t kQuickFailureNs = 5 * kMinute;
+constexpr int64_t kSuspectDelayFirstNs = 30 * kSecond;  // each further failure quadruples it
+constexpr int kCountedFailuresMax = 10;
+constexpr int64_t kSpareNodes = 16;
 
-// The create indexes of a job's allocations on one node.
-struct NodeOutcomes {
-    std::vector<uint64_t> failed, succeeded, running;  // running includes those that were interrupted
-    uint64_t last_failed = 0;
-    uint64_t last_worked = 0;
-    int64_t streak = 0;  // the failures after last_worked
+using Attempts = std::vector<const AllocRecord*>;  // newest first
 
-    void add(const AllocBrief& brief) {
-        if (brief.end_cause == model::END_FAILED)
-            failed.push_back(brief.create_index);
-        else if (brief.client_status == model::kAllocClientComplete && !brief.server_terminal)
-            succeeded.push_back(brief.create_index);
-        else if (brief.client_status == model::kAllocClientRunning ||
-                 brief.client_status == model::kAllocClientUnknown ||
-                 model::is_interruption(brief.stop_reason))
-            running.push_back(brief.create_index);
-    }
+bool failed_by_itself(const AllocBrief& brief) {
+    return brief.end_cause == model::END_FAILED && !model::is_interruption(brief.stop_reason);
+}
 
-    // A running allocation has worked once it has outlived one that was placed no earlier.
-    void summarize() {
-        for (const uint64_t index : failed) last_failed = std::max(last_failed, index);
-        for (const uint64_t index : succeeded) last_worked = std::max(last_worked, index);
-        for (const uint64_t index : running)
-            if (index <= last_failed) last_worked = std::max(last_worked, index);
-        streak = std::ranges::count_if(failed, [this](uint64_t index) { return index > last_worked; });
-    }
+bool runs_or_succeeded(const AllocRecord* record) {
+    return !record->brief.terminal() || record->brief.end_cause == model::END_SUCCEEDED;
+}
+
+struct RunTime {
+    int64_t start = 0, end = 0;  // no start if no task has started
+    bool is_long() const { return start != 0 && end - start >= kQuickFailureNs; }
 };
 
+RunTime run_time_of(const AllocRecord& record, int64_t now) {
+    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
+    RunTime out{.end = record.brief.client_terminal ? task_finish_time(alloc) : now};
+    // Each restart of a task moves its start, and the node's clock may be wrong.
+    for (const auto& [name, task] : alloc.task_states())
+        if (task.started_at() != 0) {
+            const int64_t start = task.restarts() > 0 ? alloc.create_time() : task.started_at();
+            out.start = std::max(alloc.create_time(), std::min({start, out.start != 0 ? out.start : start,
+                                                                alloc.modify_time()}));
+        }
+    return out;
+}
+
+// The quick failures of the allocations that were placed after the last one that worked.
+struct Streak {
+    int failures = 0;
+    int64_t failed_at = 0;
+    bool has_worked = false;
+
+    // Where the group has worked before, the first few failures are taken for its own.
+    int unexplained() const { return has_worked ? failures - kFailuresToBlame + 1 : failures; }
+};
+
+Streak streak_of(const Attempts& attempts, int64_t now) {
+    Streak out;
+    std::vector<uint64_t> failed;  // create indexes
+    for (const auto* record : attempts) {
+        const auto& brief = record->brief;
+        const bool succeeded = brief.end_cause == model::END_SUCCEEDED;
+        const auto time = succeeded ? RunTime() : run_time_of(*record, now);
+        if (succeeded || time.is_long()) {
+            std::erase(failed, brief.create_index);
+            out.has_worked = true;
+            break;
+        }
+        if (!failed_by_itself(brief)) continue;
+        failed.push_back(brief.create_index);
+        out.failed_at = std::max(out.failed_at, time.end);
+        // Read on only among those that were placed together, one of which may have worked.
+        if (std::ssize(failed) > kCountedFailuresMax && failed.back() != failed.front()) break;
+    }
+    out.failures = std::min(static_cast<int>(failed.size()), kCountedFailuresMax);
+    return out;
+}
+
 // Successes on a node's other GPUs must not hide one on which every attempt fails.
-int64_t longest_gpu_streak(const std::vector<const AllocRecord*>& allocs) {
-    std::map<std::string, NodeOutcomes> gpus;
-    for (const auto* record : allocs) {
+Streak worst_streak(const Attempts& attempts, int64_t now) {
+    const auto failures =
+        std::ranges::count_if(attempts, [](const auto* record) { return failed_by_itself(record->brief); });
+    if (failures == 0) return {};
+    Streak worst = streak_of(attempts, now);
+    if (!worst.has_worked || failures < kFailuresToBlame) return worst;
+    std::map<std::string, Attempts> by_device;
+    for (const auto* record : attempts) {
         const auto alloc = record->alloc.without(kAllocMetrics | kAllocTasks);
         for (const auto& [name, task] : alloc.allocated_resources().tasks())
             for (const auto& given : task.devices())
-                for (const auto& id : given.device_ids()) gpus[id].add(record->brief);
+                for (const auto& id : given.device_ids()) by_device[id].push_back(record);
+        if (by_device.empty()) break;  // the group uses none
     }
-    int64_t longest = 0;
-    for (auto& [id, outcomes] : gpus) {
-        outcomes.summarize();
-        longest = std::max(longest, outcomes.streak);
+    for (const auto& [id, on_device] : by_device) {
+        auto streak = streak_of(on_device, now);
+        streak.has_worked = true;  // on the node
+        if (streak.failures > worst.failures) worst = streak;
     }
-    return longest;
+    return worst;
 }
 
-// Where the job has worked before, the failures may be its own. Such a node gets another try, at intervals
-// that grow with its streak.
-bool is_due_for_retry(const NodeOutcomes& node, const std::vector<uint64_t>& successes) {
-    const auto is_later = [&](uint64_t index) { return index > node.last_failed; };
-    return node.last_worked > 0 && std::ranges::count_if(successes, is_later) >= node.streak * node.streak;
+SuspectNode as_suspect(NodePtr node, const Attempts& attempts, const Streak& streak, int64_t delay_max,
+                       int64_t now) {
+    const int64_t delay = std::min(delay_max, kSuspectDelayFirstNs << (2 * (streak.unexplained() - 1)));
+    SuspectNode out{std::move(node), streak.failures, streak.failed_at + delay};
+    for (const auto* record : attempts) {
+        if (record->brief.terminal()) continue;
+        const auto time = run_time_of(*record, now);
+        if (time.is_long()) continue;
+        out.occupied = true;
+        out.closed_until =
+            std::max(out.closed_until, time.start == 0 ? INT64_MAX : time.start + kQuickFailureNs);
+    }
+    return out;
 }
 
-// Returns true if all of the job's allocations could run, one after another, wherever one of them has.
-bool has_interchangeable_allocations(const model::Job& job) {
-    if (job.type() != model::kJobTypeBatch || job.task_groups_size() != 1) return false;
-    const auto& group = job.task_groups(0);
-    return group.gang().empty() &&
-           std::none_of(group.volumes().begin(), group.volumes().end(),
-                        [](const auto& entry) { return entry.second.sticky() || entry.second.per_alloc(); });
+GroupSuspects suspects_of_group(const State& state, const model::Job& job, const model::TaskGroup& group,
+                                std::map<std::string_view, Attempts>& by_node, int64_t now) {
+    GroupSuspects out;
+    std::map<std::string_view, Streak> streaks;
+    for (auto& [id, attempts] : by_node) {
+        if (!state.node(id)) continue;
+        std::ranges::stable_sort(attempts, std::greater(),
+                                 [](const auto* record) { return record->brief.create_index; });
+        if (const auto streak = worst_streak(attempts, now); streak.unexplained() > 0)
+            streaks[id] = streak;
+        else  // even if that node is drained or down for now
+            out.works_elsewhere |= std::ranges::any_of(attempts, runs_or_succeeded);
+    }
+    const int64_t delay_max = out.works_elsewhere ? kProvenAvoidanceMaxNs : kAvoidanceMaxNs;
+    for (const auto& [id, streak] : streaks)
+        out.nodes.emplace(id, as_suspect(state.node(id), by_node.at(id), streak, delay_max, now));
+    // A group that has failed on two nodes and works nowhere probably fails everywhere, and should end soon.
+    out.throttled =
+        out.works_elsewhere || (out.nodes.size() == 1 && OtherNodes(state, job, group, out).suffice());
+    return out;
+}
+
+bool is_of_current_version(const AllocRecord& record, const model::Job& job) {
+    return record.job->version() == job.version() && record.job->create_index() == job.create_index();
 }
 
 }  // namespace
 
-std::vector<NodePtr> avoided_nodes(const State& state, const model::Job& job,
-                                   const std::vector<AllocPtr>& allocs) {
-    const auto has_failed = [](const AllocPtr& record) {
-        return record->brief.end_cause == model::END_FAILED;
-    };
-    if (!has_interchangeable_allocations(job) || std::ranges::count_if(allocs, has_failed) < kFailuresToAvoid)
-        return {};
-    std::unordered_map<std::string_view, NodeOutcomes> nodes;
-    std::unordered_map<std::string_view, std::vector<const AllocRecord*>> by_node;
-    const bool has_devices = std::ranges::any_of(
-        job.task_groups(0).tasks(), [](const auto& task) { return !task.resources().devices().empty(); });
-    for (const auto& record : allocs) {
-        if (record->job->version() != job.version() || record->job->create_index() != job.create_index())
+bool has_failed_attempt(const State& state, const model::Job& job) {
+    bool found = false;
+    if (job.type() == model::kJobTypeBatch)
+        state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+            found = failed_by_itself(record->brief) && is_of_current_version(*record, job);
+            return !found;
+        });
+    return found;
+}
+
+std::map<std::string, GroupSuspects, std::less<>> find_suspects(const State& state, const model::Job& job,
+                                                                int64_t now) {
+    std::map<std::string_view, std::map<std::string_view, Attempts>> attempts;  // by group and node
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        if (job.type() == model::kJobTypeBatch && is_of_current_version(*record, job))
+            attempts[record->alloc.task_group()][record->brief.node_id].push_back(record.get());
+    });
+    std::map<std::string, GroupSuspects, std::less<>> out;
+    for (const auto& group : job.task_groups()) {
+        if (!group.gang().empty() || is_bound_by_volumes(group)) continue;
+        if (auto found = suspects_of_group(state, job, group, attempts[group.name()], now); !found.nodes.empty())
+            out.emplace(group.name(), std::move(found));
+    }
+    return out;
+}
+
+std::string describe_avoidance(const model::Evaluation& failed) {
+    std::string out;  // the least, because the groups have no order
+    for (const auto& [group, metric] : failed.failed_tg_allocs())
+        for (const auto& shortage : metric.shortages())
+            if (model::shortage_kind(shortage) == model::ShortageKind::OtherNode && shortage.found_size() > 0 &&
+                (out.empty() || shortage.found(0) < out))
+                out = shortage.found(0);
+    return out;
+}
+
+bool is_bound_by_volumes(const model::TaskGroup& group) {
+    return std::any_of(group.volumes().begin(), group.volumes().end(),
+                       [](const auto& entry) { return entry.second.sticky() || entry.second.per_alloc(); });
+}
+
+OtherNodes::OtherNodes(const State& state, const model::Job& job, const model::TaskGroup& group,
+                       const GroupSuspects& suspects)
+    : wanted_(group.gang().empty() ? 1 : group.count()) {
+    const auto cache = node_cache_of(state);
+    GroupView view(state, job, group, *cache);
+    const auto need = Amounts::needed_by(group);
+    const bool one_per_node = view.distinct_hosts_job || view.distinct_hosts_group || !view.static_ports.empty();
+    const NodeUsage idle;
+    for (const auto& entry : cache->entries) {
+        const auto& node = *entry.node;
+        const bool is_open = node_ready(node) && !entry.check_fails && !suspects.nodes.contains(entry.id);
+        if (!is_open || !in_pool(job, node) || !in_datacenters(job, node) ||
+            !view.feasibility.reason(node).empty())
             continue;
-        nodes[record->brief.node_id].add(record->brief);
-        if (has_devices) by_node[record->brief.node_id].push_back(record.get());
+        const CandidateNode empty{entry.node,           entry.available, entry.allocs_max, entry.kind,
+                                  entry.hardware.get(), &idle,           entry.has_gpus};
+        if (check_fit(view, empty, idle).misfit) continue;
+        const auto free = Amounts::free_on(node, idle);
+        int64_t slots = 1;
+        while (!one_per_node && slots < wanted_ && free.covers(need, slots + 1)) ++slots;
+        slots_.emplace_back(node.id(), slots);
+        if (std::ssize(slots_) >= wanted_ + kSpareNodes) break;
     }
-    std::vector<uint64_t> successes;  // on the other nodes
-    uint64_t first_running = UINT64_MAX;
-    for (auto& [id, outcomes] : nodes) {
-        outcomes.summarize();
-        if (outcomes.failed.size() >= kFailuresToAvoid)
-            outcomes.streak = std::max(outcomes.streak, longest_gpu_streak(by_node[id]));
-        // A good node that is drained or down still shows that the job works, so the job waits for it.
-        if (!state.node(id) || outcomes.streak >= kFailuresToAvoid) continue;
-        successes.insert(successes.end(), outcomes.succeeded.begin(), outcomes.succeeded.end());
-        for (const uint64_t index : outcomes.running) first_running = std::min(first_running, index);
-    }
-    std::vector<NodePtr> avoided;
-    for (const auto& [id, outcomes] : nodes)
-        if (outcomes.streak >= kFailuresToAvoid &&
-            (!successes.empty() || first_running <= outcomes.last_failed) &&
-            !is_due_for_retry(outcomes, successes))
-            if (auto node = state.node(id)) avoided.push_back(std::move(node));
-    std::ranges::sort(avoided, {}, &model::Node::id);
-    return avoided;
+}
+
+bool OtherNodes::suffice(const std::set<std::string_view>& excluded) const {
+    int64_t found = 0;
+    for (const auto& [id, slots] : slots_)
+        if (!excluded.contains(id)) found += slots;
+    return found >= wanted_;
 }
 
 }  // namespace drover::server

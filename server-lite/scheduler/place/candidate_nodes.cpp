@@ -16,8 +16,6 @@ CandidateNodes::CandidateNodes(const State& state, const model::Job& job, Seeded
     : job_(job), cache_(node_cache_of(state)), job_allocs_(state.job_allocs(job.namespace_(), job.id())) {
     add_eligible(state, seeded, future);
     apply_announced_drains(now, future ? future->time : now);
-    for (const auto& node : avoided_nodes(state, job, job_allocs_))
-        if (auto* candidate = find(node->id())) candidate->closed = kNodeAvoided;
     add_ineligible(state);
     for (const auto& record : job_allocs_)
         if (auto* candidate = holds_resources(*record) ? find(record->alloc->node_id()) : nullptr)

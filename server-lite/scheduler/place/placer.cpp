@@ -4,6 +4,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/place/assign.h"
+#include "server-lite/scheduler/place/avoided_nodes.h"
 #include "server-lite/scheduler/place/node_selector.h"
 #include "server-lite/scheduler/place/reserved_capacity.h"
 #include "server-lite/scheduler/place/shortage_explainer.h"
@@ -238,6 +239,13 @@ void Placer::keep_capacity(const model::Allocation& on_node,
 
 void Placer::confine(const std::vector<size_t>& members, std::string reason) {
     ranker_->confine(members, std::move(reason));
+}
+
+void Placer::set_avoided(std::string_view node_id, bool avoided) {
+    auto* node = nodes_->find(node_id);
+    if (!node || (node->closed && node->closed != &kNodeAvoided[0])) return;
+    node->closed = avoided ? &kNodeAvoided[0] : nullptr;
+    ranker_->invalidate(nodes_->index_of(*node));
 }
 
 std::vector<int64_t> Placer::capacity(const model::TaskGroup& group, const std::vector<std::string>& names,

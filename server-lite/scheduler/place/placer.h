@@ -77,6 +77,8 @@ class Placer {
     // Limits select() to `members`, which are indexes into nodes(). The other nodes are filtered with
     // `reason`. An empty reason lifts the limit.
     void confine(const std::vector<size_t>& members, std::string reason);
+    // Closes the node to new allocations because the job has failed there, or opens it again.
+    void set_avoided(std::string_view node_id, bool avoided);
     // Estimates for each of nodes() how many of the group's allocations with these names fit on it.
     std::vector<int64_t> capacity(const model::TaskGroup& group, const std::vector<std::string>& names,
                                   bool preempting);

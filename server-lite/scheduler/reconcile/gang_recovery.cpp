@@ -471,18 +471,6 @@ class GangRecovery {
     std::set<int64_t> excused_reschedules_;
 };
 
-void evaluate_gang_at(Work& work, int64_t at) {
-    for (const auto& eval : work.state.job_evals(work.job->namespace_(), work.job->id()))
-        // An evaluation that is already due may be dropped in favour of the present one.
-        if (eval->status() == model::kEvalStatusPending && eval->id() != work.eval.id() &&
-            eval->wait_until() > work.now + kRescheduleWindow &&
-            std::abs(eval->wait_until() - at) <= kRescheduleWindow) {
-            work.awaited_evals.insert(eval->id());
-            return;
-        }
-    add_follow_ups(work, {LaterWish{nullptr, at, model::kTriggerGangRecovery}});
-}
-
 }  // namespace
 
 std::vector<IncompleteGang> recover_gangs(Work& work, Reconciled& wanted) {
@@ -539,7 +527,8 @@ void follow_up_gang(Work& work, const IncompleteGang& gang) {
     const auto [first, second] = std::minmax(gang.replace_at, gang.release_at);
     if (second == 0) return;
     const int64_t next = first != 0 ? first : second;
-    evaluate_gang_at(work, gang.deadline > work.now ? std::min(next, gang.deadline) : next);
+    evaluate_at(work, gang.deadline > work.now ? std::min(next, gang.deadline) : next,
+                model::kTriggerGangRecovery);
 }
 
 }  // namespace drover::server::detail

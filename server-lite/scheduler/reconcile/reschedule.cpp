@@ -79,10 +79,13 @@ std::optional<int64_t> reschedule_time(const model::Allocation& alloc, const mod
     if (alloc.client_status() != model::kAllocClientFailed &&
         alloc.client_status() != model::kAllocClientLost)
         return std::nullopt;
-    if (model::is_requeued_after_fault(alloc, group)) return now;
+    const int64_t reported = failed_at(alloc);
+    const int64_t failed = reported == 0 || model::is_in_future(reported, now) ? now : reported;
+    if (model::is_requeued_after_fault(alloc, group))
+        return alloc.node_fault() == model::NODE_FAULT_NONE ? now
+                                                            : failed + model::fault_requeue_delay(alloc);
     if (!model::allows_requeue(group) && model::ended_by_interruption(alloc)) return std::nullopt;
-    const int64_t failed = failed_at(alloc);
-    return replace_time(alloc, group, failed == 0 || model::is_in_future(failed, now) ? now : failed);
+    return replace_time(alloc, group, failed);
 }
 
 std::optional<int64_t> replace_time(const model::Allocation& alloc, const model::TaskGroup& group,

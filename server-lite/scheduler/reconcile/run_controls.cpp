@@ -115,6 +115,7 @@ void hold_placements(Work& work, Reconciled& wanted) {
 bool is_interrupted(const State& state, const model::Job& job, const AllocRecord& record) {
     if (!is_of_run(state, job, record)) return false;
     const auto& alloc = *record.alloc;
+    if (model::was_interrupted_before_start(alloc)) return false;
     if (model::is_interruption(record.brief.stop_reason) || alloc.client_status() == model::kAllocClientLost)
         return true;
     if (record.brief.client_terminal) return model::ended_by_interruption(alloc);

@@ -93,6 +93,18 @@ void add_follow_ups(Work& work, std::vector<LaterWish> later) {
     }
 }
 
+void evaluate_at(Work& work, int64_t at, std::string_view trigger) {
+    for (const auto& eval : work.state.job_evals(work.job->namespace_(), work.job->id()))
+        // An evaluation that is already due may be dropped in favour of the present one.
+        if (eval->status() == model::kEvalStatusPending && eval->id() != work.eval.id() &&
+            eval->wait_until() > work.now + kRescheduleWindow &&
+            std::abs(eval->wait_until() - at) <= kRescheduleWindow) {
+            work.awaited_evals.insert(eval->id());
+            return;
+        }
+    add_follow_ups(work, {LaterWish{nullptr, at, trigger}});
+}
+
 void add_in_place(Work& work, const AllocRecord& record) {
     auto& update = *work.out.plan.add_updates();
     update = record.alloc.whole();

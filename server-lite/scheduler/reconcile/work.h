@@ -39,7 +39,7 @@ struct Work {
     std::map<std::string, model::DesiredUpdates> desired;
     std::string deployment_id;                 // that is being rolled out
     std::vector<std::string> notes = {};       // for PlanAnnotations
-    std::set<std::string> awaited_evals = {};  // delayed evaluations that a gang still needs
+    std::set<std::string> awaited_evals = {};  // delayed evaluations that evaluate_at() relies on
     const PrefetchGate* prefetch = nullptr;    // always set by schedule()
     bool earlier_version_blocked = false;      // its constraints are unknown to `placer`
     std::span<const std::string> silent_nodes = {};
@@ -57,6 +57,8 @@ void plan_stop(Work& work, const AllocRecord& record, model::StopReason reason,
 // What is placed or updated from then on belongs to it.
 void add_deployment(Work& work, DeploymentPlan deployment);
 void add_follow_ups(Work& work, std::vector<LaterWish> later);
+// Has the job evaluated at that time, by a follow-up that exists already if possible.
+void evaluate_at(Work& work, int64_t at, std::string_view trigger);
 void add_in_place(Work& work, const AllocRecord& record);
 // Notes that the group could not be placed: one metric a group, the others are counted on it.
 void add_failure(Work& work, const std::string& group, model::AllocationMetric metric);

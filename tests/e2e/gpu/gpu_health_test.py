@@ -119,7 +119,17 @@ class Health(Machines):
         late = agent.cli("operator", "api", "-X", "PUT", "/v1/client/gpus/release?resume=true", ok=False)
         self.assertIn("returned in the meantime", late.stdout + late.stderr)
 
-    def test_a_sweep_leaves_a_node_that_breaks_and_later_tries_it_again(self) -> None:
+    def test_a_failure_that_the_check_confirms_uses_no_attempt(self) -> None:
+        check = Path(self.enterContext(tempfile.TemporaryDirectory()), "check")
+        check.write_text('#!/bin/sh\n! rm "$0.broken"\n')
+        check.chmod(0o755)
+        agent = self.machine(config=f'client {{\n options = {{ "check.program" = "{check}", "check.interval" = "1h" }}\n}}')
+        agent.run_job(job("train", [gpu_task(f"touch {check}.broken; exit 1")], "batch",
+                          RestartPolicy={"Attempts": 0, "Mode": "fail"}, ReschedulePolicy={"Attempts": 0}))
+        self.assertIn("check failed afterwards", str(agent.wait_status("train", "failed")))
+        wait_for("the requeue", lambda: any(one["JobID"] == "train" for one in agent.get("/v1/queue")["Jobs"]))
+
+    def test_a_sweep_leaves_a_node_that_breaks(self) -> None:
         good = self.machine()
         self.machine(server=False, servers=[f"127.0.0.1:{good.rpc}"])
         script = (f"cd {good.dir}; test /v1/node/${{node.unique.id}} = {good.node} || exec mkdir once;"
@@ -129,8 +139,8 @@ class Health(Machines):
                          Networks=[{"ReservedPorts": [{"Label": "one_per_node", "Value": 9}]}]))
         wait_for("the problem", lambda: "node-avoided" in health(good))
         os.mkdir(f"{good.dir}/go")
-        good.wait_status("sweep", "complete", 16)
-        good.wait_status("sweep", "failed", 4)
+        wait_for("the end", lambda: good.get("/v1/run/sweep")["Status"] == "failed")
+        self.assertIn(good.get("/v1/run/sweep")["Counts"]["failed"], (3, 4))  # the node gets another try after a delay
 
     def test_a_sweep_leaves_a_node_with_one_broken_gpu_even_if_the_good_node_is_closed(self) -> None:
         good = self.machine()
@@ -141,6 +151,7 @@ class Health(Machines):
                          ReschedulePolicy={"Attempts": 0}))
         wait_for("the placement", lambda: good.allocs("sweep"))
         good.cli("node", "eligibility", "-disable", "-self")
+        wait_for("the failures", lambda: good.get("/v1/run/sweep")["Counts"].get("failed", 0) >= 3)
         wait_for("the problem", lambda: "node-avoided" in health(good))
         self.assertEqual(good.get("/v1/run/sweep")["Counts"]["failed"], 3)
 

@@ -178,10 +178,11 @@ class EightH200(Machines):
         script = f"test /v1/node/${{node.unique.id}} = {good.node} && until test -e {good.dir}/go; do sleep 0.1; done"
         good.run_job(job("sweep", [task(command="/bin/sh", args=("-c", script))], "batch", 10, **once))
         wait_for("the problem", lambda: "node-avoided" in good.cli("health", "-json", ok=False).stdout, every=0.2)
-        good.run_job(job("broken", [task(command="/bin/false")], "batch", 5, **once))
+        good.run_job(job("broken", [task(command="/bin/false")], "batch", 5, **{**once, "Networks": []}))
         good.wait_status("broken", "failed", 5)
         os.mkdir(f"{good.dir}/go")
-        good.wait_status("sweep", "complete", 7)
+        wait_for("the end", lambda: good.get("/v1/run/sweep")["Status"] == "failed")
+        self.assertIn(good.get("/v1/run/sweep")["Counts"]["failed"], (1, 2))  # the node gets another try after a delay
 
     def test_a_batch_task_that_dies_of_a_fault_uses_no_attempt(self) -> None:
         agent = self.machine()

@@ -7,6 +7,8 @@ drover_test(NAME cluster_sim_generated LABEL sim PCH SERVER TIMEOUT 900
     cluster.cpp
     convergence.cpp
     deployments.cpp
+    faulty_nodes.cpp
+    faulty_nodes_test.cpp
     gang_peers.cpp
     generated_test.cpp
     generator.cpp

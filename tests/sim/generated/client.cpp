@@ -151,13 +151,14 @@ bool Client::set_partitioned(bool partitioned) {
 
 bool Client::change_hardware(std::string_view verb) {
     if (verb == "break-node") return !std::exchange(fails_batch_tasks, true);
+    if (verb == "break-setup") return !std::exchange(fails_batch_setup, true);
     auto& attributes = *node_.mutable_attributes();
     auto& gpu = *node_.mutable_node_resources()->mutable_devices(0)->mutable_instances(0);
     const size_t before = attributes.size();
     if (verb == "fail-check") attributes[model::kNodeCheckFailure] = "exit code 1";
     if (verb == "evacuate-gpu") attributes[model::kEvacuatedDevices] = gpu.id();
     if (verb == "repair-hardware") {
-        fails_batch_tasks = false;
+        fails_batch_tasks = fails_batch_setup = check_finds_fault = false;
         for (const char* name : {model::kNodeCheckFailure, model::kEvacuatedDevices}) attributes.erase(name);
     }
     gpu.set_healthy(!attributes.contains(model::kEvacuatedDevices));
@@ -400,6 +401,7 @@ void Client::add(const AllocationPtr& alloc) {
         model::Allocation update;
         update.set_id(alloc->id());
         update.set_client_status(std::string(model::kAllocClientComplete));
+        update.set_node_fault(model::NODE_FAULT_NOT_STARTED);
         return report(update);
     }
     const auto runner = runners[alloc->id()] = std::make_shared<Runner>(*this, alloc);

@@ -47,6 +47,7 @@ class Runner : public std::enable_shared_from_this<Runner> {
     void perform(const std::string& name, const agent::TaskAction& action);
     void after(int64_t delay, const std::function<void()>& work);
     void await_volume(const std::string& task);
+    void run_node_check();
     void await_handover(const model::Allocation& current);
     void report();
     agent::TaskSpec task_spec(const model::Task& task) const;
@@ -106,7 +107,8 @@ class Client {
     std::map<std::string, std::shared_ptr<Runner>> runners;
     std::map<std::string, StoredAlloc> store;
     std::string volume_id;
-    bool fails_batch_tasks = false;
+    bool fails_batch_tasks = false, fails_batch_setup = false;
+    bool check_finds_fault = false;  // the node's check fails after a task has
 
  private:
     using AllocList = std::map<std::string, uint64_t>;

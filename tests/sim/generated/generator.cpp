@@ -116,6 +116,9 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"announce-drain node in=10|40|100 for=20|120? deadline=1|20", "run job", "wait s=20|60", "undrain node"},
     {"cordon node", "wait s=8", "undrain node"},
     {"scale job count=5", "wait s=200|620"},
+    {"break-node node checked?", "run job=sweep count=5|8 memory=600|900 runs=12|30 reschedules=1|2",
+     "wait s=20|60", "repair-hardware node"},
+    {"break-setup node", "run job", "run job=sweep count=5 memory=900 runs=12 no-requeue?", "wait s=20|60", "repair-hardware node"},
 };
 
 // Some seeds run a service with several replicas beside waiting batch work, and mostly do this to it.
@@ -179,7 +182,7 @@ class Generator {
             if (steps[0] == "shut-down node") features_.push_back({"b", "requeue gang=together", "array"});
             if (steps[0].starts_with("announce-drain")) features_.push_back({"b", "limit=15|50"});
             if (steps[0] == "scale job count=5") features_.push_back({"s", "memory=700|1500"});
-            if (steps[0] == "break-node node") features_.push_back({"b", "reschedules=2"});
+            if (steps[0].starts_with("break-node")) features_.push_back({"b", "reschedules=2"});
         }
         if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());
         if (has_teams_) operations_.insert(operations_.end(), kTeamWork.begin(), kTeamWork.end());
@@ -326,7 +329,7 @@ class Generator {
         Scenario steps;
         for (const auto pattern : operations_[pick(operations_.size())]) {
             auto& step = steps.emplace_back(pattern == "run job" ? choose_job(job) : choose(pattern));
-            if (step.has("job") && step.text("job") != "migration") step.settings["job"] = job;
+            if (step.has("job") && step.text("job").empty()) step.settings["job"] = job;
             if (step.has("node")) step.settings["node"] = node;
         }
         return steps;

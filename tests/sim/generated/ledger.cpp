@@ -51,6 +51,7 @@ bool Attempt::succeeded() const {
 }
 
 bool Attempt::has_failed_process() const {
+    if (setup_failed) return true;
     return std::ranges::any_of(processes, [](const Process& one) {
         return !one.running && one.exit_code != 0 && !one.told_to_stop;
     });

@@ -7,6 +7,7 @@
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
 #include "tests/sim/generated/deployments.h"
+#include "tests/sim/generated/faulty_nodes.h"
 #include "tests/sim/generated/gang_peers.h"
 
 namespace drover::server::sim::generated {
@@ -145,6 +146,7 @@ void Observer::observe_allocs(const State& state) {
                              model::volume_fault(*node, volume.id()).empty(), describe(attempt));
         }
         if (!before && last_) check_priority(state, *record);
+        if (!before && last_) check_avoidance(ledger, *last_, state, *record);
         if (!before && last_)
             check_predecessor(ledger, *record, last_->alloc(alloc.previous_allocation()).get());
         check_availability(ledger, state, before.get(), *record);
@@ -262,6 +264,7 @@ void Observer::check_index(const model::Job& job, const model::RunIndex& range, 
     const bool agrees =
         status == model::kRunSucceeded ? succeeded : !must_succeed && (status != model::kRunFailed || failed);
     ledger.check("outcomes match what ran", agrees, slot + " is " + status);
+    check_excuses(ledger, job, slot, status);
 }
 
 }  // namespace drover::server::sim::generated

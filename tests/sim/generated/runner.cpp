@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "agent/alloc/node_fault.h"
+#include "agent/task/events.h"
 #include "agent/task/task_spec.h"
 #include "model/gangs.h"
 #include "tests/sim/generated/client.h"
@@ -100,7 +102,10 @@ void Runner::perform(const agent::AllocAction& action) {
         client_.store[attempt.id].record = persist->record;
         reply(alloc_event::Stored{});
     } else if (std::holds_alternative<BuildDirs>(action)) {
-        reply(alloc_event::DirsBuilt{});
+        const bool fails = client_.fails_batch_setup && !machine_.has_run() &&
+                           attempt.alloc->job().type() == model::kJobTypeBatch;
+        attempt.setup_failed |= fails;
+        reply(alloc_event::DirsBuilt{fails ? "no space left on device" : ""});
     } else if (std::holds_alternative<PrepareHooks>(action)) {
         after(kMillisecond, [this] { await_handover(*attempt.alloc); });
     } else if (std::holds_alternative<CancelHooks>(action)) {
@@ -111,6 +116,7 @@ void Runner::perform(const agent::AllocAction& action) {
             poststop != tasks_.end() && std::ranges::count(poststop->second.machine.record().state().events(),
                                                            "Stop Cut Short", &model::TaskEvent::type) > 0;
         client_.ledger.end(attempt, cut_short || !attempt.has_disk);
+        run_node_check();
         reply(alloc_event::HooksStopped{});
     } else if (const auto* send = std::get_if<SendToTask>(&action)) {
         input(send->task, send->input);
@@ -130,6 +136,16 @@ void Runner::perform(const agent::AllocAction& action) {
         client_.on_ended(attempt.id);
         client_.runners.erase(attempt.id);
     }
+}
+
+void Runner::run_node_check() {
+    if (!client_.check_finds_fault || !attempt.has_failed_process() || machine_.record().acknowledged() ||
+        attempt.reported_at != 0)
+        return;
+    attempt.check_failed = true;
+    client_.change_hardware("fail-check");
+    for (const auto& [name, task] : tasks_)
+        input(name, task_event::Note{agent::events::node_check_failed(client_.world.unix_now())});
 }
 
 void Runner::await_handover(const model::Allocation& current) {
@@ -167,6 +183,7 @@ void Runner::write_status(model::Allocation& out) const {
     machine_.write_status(views(), out);
     for (const auto& [name, task] : tasks_)
         (*out.mutable_task_states())[name] = task.machine.record().state();
+    agent::write_node_fault(out);
 }
 
 void Runner::report() {

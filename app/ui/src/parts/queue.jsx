@@ -13,6 +13,7 @@ const REASONS = {
   services: ['Services', 'warn'],
   nodes: ['Nodes', 'warn'],
   quota: ['Quota', 'warn'],
+  'failed-node': ['Failed node', 'warn'],
   dependency: ['Dependency', 'quiet'],
   held: ['Held', 'quiet'],
   'array-limit': ['Array limit', 'quiet'],

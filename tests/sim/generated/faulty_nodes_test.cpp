@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+// What becomes of whole jobs when one of two nodes is broken.
+#include <gtest/gtest.h>
+
+#include "base/log.h"
+#include "proto/cluster/health.pb.h"
+#include "proto/cluster/queue.pb.h"
+#include "proto/cluster/runs.pb.h"
+#include "tests/sim/generated/cluster.h"
+
+namespace drover::server::sim::generated {
+
+namespace {
+
+// Four trials of 450 MB fit on a node.
+class FaultyNode : public ::testing::Test {
+ protected:
+    FaultyNode() { log::set_level(log::Level::Off); }
+    void TearDown() override { EXPECT_EQ(cluster_->ledger.violation(), ""); }
+
+    void play(const std::string& text) {
+        for (const auto& step : parse_scenario(text))
+            if (step.verb == "cluster")
+                user_.emplace(cluster_.emplace(step, coverage_, false));
+            else if (step.verb == "wait")
+                cluster_->wait(step.number("s"));
+            else
+                EXPECT_TRUE(user_->perform(step)) << format_step(step);
+    }
+    void occupy_first_node(int seconds) {
+        play(fmt::format("run job=busy placement=pinned memory=1900 runs={}\nwait s=2", seconds));
+    }
+
+    int64_t count(const std::string& status) {
+        cluster::RunGetRequest request;
+        request.set_job_id("a");
+        const auto run = cluster_->servers->call_sync<cluster::RunGetResponse>("Runs.Get", request).value().run();
+        return run.counts().contains(status) ? run.counts().at(status) : 0;
+    }
+    int64_t attempts_on(const std::string& node) const {
+        return std::ranges::count_if(cluster_->ledger.attempts, [&](const auto& entry) {
+            return entry.second.job_id == "a" && entry.second.node == node;
+        });
+    }
+    std::string problems() {
+        std::string out;
+        const auto health = cluster_->servers->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems",
+                                                                                    cluster::ListRequest());
+        for (const auto& one : health.value().list().problems()) out += one.kind() + ": " + one.description() + "\n";
+        return out;
+    }
+    std::string queue_reason() {
+        const auto queue = cluster_->servers->call_sync<cluster::QueueResponse>("Queue.List", cluster::QueueRequest());
+        for (const auto& job : queue.value().queue().jobs())
+            if (job.job_id() == "a") return job.reason() + ": " + job.description();
+        return "";
+    }
+
+    Coverage coverage_;
+    std::optional<Cluster> cluster_;
+    std::optional<User> user_;
+};
+
+TEST_F(FaultyNode, ASweepWithOneRetryLosesNoTrial) {
+    play("cluster nodes=2\nbreak-node node=1");
+    occupy_first_node(60);
+    play("run job=a count=20 memory=450 runs=400 reschedules=1 no-requeue\nwait s=30");
+    EXPECT_TRUE(queue_reason().starts_with("failed-node: it failed on node \"n1\"")) << queue_reason();
+    EXPECT_NE(problems().find("node-avoided: The job keeps failing on node \"n1\""), std::string::npos);
+    play("run job=other memory=1900 runs=4\nwait s=15");
+    EXPECT_EQ(cluster_->state()->job("default", "other")->status(), model::kJobStatusDead);
+    play("wait s=2200");
+    EXPECT_EQ(count("succeeded"), 20);
+    EXPECT_LE(attempts_on("n1"), 6);
+}
+
+TEST_F(FaultyNode, AJobThatFailsEverywhereEndsPromptly) {
+    play("cluster nodes=2\nbreak-node node=0\nbreak-node node=1");
+    play("run job=a count=20 memory=450 reschedules=2\nwait s=90");
+    EXPECT_EQ(count("failed"), 20);
+}
+
+TEST_F(FaultyNode, ARetryReturnsToItsNodeAfterTenMinutesEvenUnderANewLeader) {
+    play("cluster nodes=2 servers=3\nbreak-node node=1");
+    occupy_first_node(3000);
+    play("run job=a memory=450 reschedules=1\nwait s=400\nkill-leader\nwait s=190");
+    EXPECT_EQ(attempts_on("n1"), 1);
+    play("wait s=40");
+    EXPECT_EQ(attempts_on("n1"), 2);
+}
+
+TEST_F(FaultyNode, AGangIsRetriedOnAnotherNode) {
+    play("cluster nodes=2\nbreak-node node=1");
+    occupy_first_node(200);
+    play("run job=a count=2 memory=450 gang=together reschedules=1\nwait s=150");
+    EXPECT_TRUE(queue_reason().starts_with("failed-node")) << queue_reason();
+    play("wait s=120");
+    EXPECT_EQ(count("succeeded"), 2);
+}
+
+TEST_F(FaultyNode, AFailedSetupIsExcusedFiveTimesWithAGrowingDelay) {
+    play("cluster\nbreak-setup node=0\nrun job=a no-requeue\nwait s=100\ngc");
+    EXPECT_EQ(attempts_on("n0"), 4);
+    play("wait s=200");
+    EXPECT_EQ(attempts_on("n0"), 6);
+    EXPECT_EQ(count("failed"), 1);
+}
+
+TEST_F(FaultyNode, AFailedCheckExcusesOnlyWorkThatMayBeRepeated) {
+    play("cluster nodes=2\nbreak-node node=1 checked");
+    occupy_first_node(60);
+    play("run job=a count=2 memory=450 requeue\nrun job=once memory=450 no-requeue\nwait s=150");
+    EXPECT_EQ(count("succeeded"), 2);
+    EXPECT_EQ(cluster_->state()->summary("default", "once")->outcome(), "failed");
+}
+
+TEST_F(FaultyNode, WorkThatIsPreemptedBeforeItsStartRunsLaterWithoutRequeue) {
+    for (const char* kind : {"count=1", "count=2 gang=together"}) {
+        play("cluster preemption");
+        play(fmt::format("kill-agent node=0\nrun job=a {} memory=900 no-requeue priority=20\nwait s=1", kind));
+        play("run job=urgent memory=1900 priority=80 runs=10\nwait s=1\nboot node=0\nwait s=90");
+        EXPECT_EQ(count("preempted"), 0) << kind;
+        EXPECT_EQ(attempts_on("n0"), 2 * count("succeeded")) << kind;
+        EXPECT_EQ(cluster_->ledger.violation(), "");
+    }
+}
+
+}  // namespace
+
+}  // namespace drover::server::sim::generated
