@@ -72,11 +72,11 @@ void check_interrupted_gang(Ledger& ledger, const State& state, const model::Job
         lost_node = lost_node || attempt.node_failed;
     }
     if (!missed_peer) return;
-    const auto& outcome = state.summary("default", job.id())->outcome();
+    const auto& outcome = state.summary(job.namespace_(), job.id())->outcome();
     ledger.check("an interruption does not fail a gang", outcome != model::kRunFailed, job.id());
     // A retry that precedes the news of a node's failure is recorded, and only stops counting afterwards.
     if (lost_node) return;
-    for (const auto& record : state.job_allocs("default", job.id()))
+    for (const auto& record : state.job_allocs(job.namespace_(), job.id()))
         ledger.check("an interruption uses no retry", record->alloc->reschedule_tracker().events().empty(),
                      std::string(record->brief.name));
 }
