@@ -37,7 +37,8 @@ bool is_shut_down(const Allocation& alloc) {
 }
 
 bool counts_as_fault(const Allocation& alloc) {
-    return alloc.node_fault() != NODE_FAULT_NONE || (alloc.end_cause() != END_DISCONNECTED && !is_shut_down(alloc));
+    return alloc.node_fault() != NODE_FAULT_NONE ||
+           (alloc.end_cause() != END_DISCONNECTED && !is_shut_down(alloc));
 }
 
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group) {
@@ -48,11 +49,13 @@ bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group) {
         const auto& policy = group.reschedule_policy();
         return has_excuse_left && (allows_requeue(group) || policy.attempts() > 0 || policy.unlimited());
     }
-    return allows_requeue(group) && ended_by_interruption(alloc) && (!counts_as_fault(alloc) || has_excuse_left);
+    return allows_requeue(group) && ended_by_interruption(alloc) &&
+           (!counts_as_fault(alloc) || has_excuse_left);
 }
 
 int64_t fault_requeue_delay(const Allocation& alloc) {
-    const int64_t earlier = std::clamp<int64_t>(fault_requeues(alloc.reschedule_tracker()), 0, kFaultRequeuesMax);
+    const int64_t earlier =
+        std::clamp<int64_t>(fault_requeues(alloc.reschedule_tracker()), 0, kFaultRequeuesMax);
     return kFaultRequeueDelayNs * ((int64_t{1} << earlier) - 1);
 }
 

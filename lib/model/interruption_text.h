@@ -17,8 +17,9 @@ namespace drover::model {
 template <class Alloc>
 std::string describe_interruption(const Alloc& alloc) {
     if (alloc.desired_status() == kAllocDesiredEvict)
-        return stop_reason(alloc) == STOP_QUOTA_RECLAIMED ? "a job within its quota's guarantee needed its resources"
-                                                          : "a job of higher priority needed its resources";
+        return stop_reason(alloc) == STOP_QUOTA_RECLAIMED
+                   ? "a job within its quota's guarantee needed its resources"
+                   : "a job of higher priority needed its resources";
     if (stop_reason(alloc) == STOP_REQUEUED) return "that was requested";
     // A node that returns reports its lost allocations as complete.
     if (alloc.client_status() == kAllocClientLost || stop_reason(alloc) == STOP_NODE_LOST)

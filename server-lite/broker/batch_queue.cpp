@@ -49,14 +49,15 @@ bool is_postponed(const model::Evaluation& eval) {
 // Returns true if a replica has ended or must move, and its replacement is not placed.
 bool lacks_replacement(const AllocRecord& replica, const model::Evaluation& eval) {
     const auto& alloc = *replica.alloc;
-    const bool is_wanted = replica.brief.stop_reason != model::STOP_NOT_NEEDED &&
-                           (eval.failed_tg_allocs().empty() || eval.failed_tg_allocs().contains(alloc.task_group()));
+    const bool is_wanted =
+        replica.brief.stop_reason != model::STOP_NOT_NEEDED &&
+        (eval.failed_tg_allocs().empty() || eval.failed_tg_allocs().contains(alloc.task_group()));
     return is_wanted && alloc.next_allocation().empty() &&
            (replica.brief.terminal() || alloc.desired_transition().migrate());
 }
 
-// Returns the job's priority, raised for a replica's replacement so that it precedes all batch work that could
-// not preempt it at once.
+// Returns the job's priority, raised for a replica's replacement so that it precedes all batch work that
+// could not preempt it at once.
 int64_t queue_priority(const model::Evaluation& eval, const model::Job& job, const State& state) {
     // The job's priority caps the evaluation's, which admission policies do not see.
     const int64_t priority = std::min<int64_t>(eval.priority(), job.priority());
@@ -166,8 +167,10 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     if (had_turn) end_turn();
     if (waiting.job) people_.add(*waiting.job);
     waiting.claim_again_at = now_ + kClaimIntervalNs;
-    waiting.lane = lanes_.try_emplace({id.first, waiting.job ? waiting.job->node_pool() : "", eval->type()}, lanes_.size())
-                       .first->second;
+    waiting.lane =
+        lanes_
+            .try_emplace({id.first, waiting.job ? waiting.job->node_pool() : "", eval->type()}, lanes_.size())
+            .first->second;
     next_ageing_ = std::min(next_ageing_, next_ageing_of(waiting));
     needs_scan_ = true;
     const Rank& rank = ranks_[id] = rank_of(waiting);
@@ -278,8 +281,8 @@ model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eva
         const auto& other = *find(id);
         if (id == rank.job || !(respects_batch || is_service(*other.eval))) continue;
         // Whatever its rank, a covered job would evict the borrowers that it finds there.
-        const bool would_evict = other.forecast->reclaims() &&
-                                 other.forecast->quota() != quota_name_of(state, eval.namespace_());
+        const bool would_evict =
+            other.forecast->reclaims() && other.forecast->quota() != quota_name_of(state, eval.namespace_());
         if (would_evict || rank_of(other) < rank) *context.add_reservations() = *other.forecast;
     }
     return context;
@@ -432,8 +435,8 @@ EvalPtr BatchQueue::begin_turn(Waiting& waiting, bool wants_forecast, const Stat
     return eval;
 }
 
-// Gives a turn to the first covered job that might fit. Failing that, gives it to the first job that might fit,
-// or that is entitled to a reservation and has no forecast.
+// Gives a turn to the first covered job that might fit. Failing that, gives it to the first job that might
+// fit, or that is entitled to a reservation and has no forecast.
 EvalPtr BatchQueue::scan(const State& state) {
     if (auto* claimant = failed_claims_ < kFailedClaimsMax ? next_claimant(state) : nullptr) {
         auto eval = begin_turn(*claimant, false, state);
@@ -476,15 +479,17 @@ EvalPtr BatchQueue::refresh(const State& state) {
     while (!outdated_.empty()) {
         auto* waiting = find(outdated_.back());
         outdated_.pop_back();
-        if (waiting && waiting->forecast && is_outdated(*waiting, state)) return begin_turn(*waiting, true, state);
+        if (waiting && waiting->forecast && is_outdated(*waiting, state))
+            return begin_turn(*waiting, true, state);
     }
     return nullptr;
 }
 
 bool BatchQueue::holds_back(const EvalPtr& arrival) {
     const auto& trigger = arrival->triggered_by();
-    if (arrival->type() != model::kJobTypeBatch || (trigger != model::kTriggerJobRegister && trigger != model::kTriggerPeriodicJob &&
-                             trigger != model::kTriggerArrayProgress))
+    if (arrival->type() != model::kJobTypeBatch ||
+        (trigger != model::kTriggerJobRegister && trigger != model::kTriggerPeriodicJob &&
+         trigger != model::kTriggerArrayProgress))
         return false;
     const std::lock_guard lock(mutex_);
     if (!current_ || (!current_->claims && arrival->priority() > current_->waiting.priority)) return false;

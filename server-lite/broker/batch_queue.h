@@ -101,12 +101,12 @@ class BatchQueue {
         // The resources that each unplaced task group needs. If empty, any freed capacity may help.
         std::vector<Amounts> needs;
         int64_t time_limit = 0;
-        bool quota_alone = false;  // it waits only for its quota
-        bool postponed = false;    // it fitted in its last attempt, but had to let other jobs go first
-        uint64_t request = 0;      // see CoveredJobs
+        bool quota_alone = false;    // it waits only for its quota
+        bool postponed = false;      // it fitted in its last attempt, but had to let other jobs go first
+        uint64_t request = 0;        // see CoveredJobs
         int64_t claim_again_at = 0;  // whether or not capacity is freed
-        size_t lane = 0;           // identifies its namespace, node pool and job type
-        uint64_t basis = 0;        // a digest of the state that the forecast depends on
+        size_t lane = 0;             // identifies its namespace, node pool and job type
+        uint64_t basis = 0;          // a digest of the state that the forecast depends on
     };
     struct Turn {
         Waiting waiting;

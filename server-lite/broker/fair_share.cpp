@@ -72,8 +72,9 @@ int PersonRanks::rank_of(const State& state, const model::Job& job) const {
     const auto people = people_.find(ns);
     if (people == people_.end()) return 0;
     const int64_t own = milligpus_held_by(state, ns, job.submitter());
-    return static_cast<int>(std::ranges::count_if(
-        people->second, [&](const auto& person) { return milligpus_held_by(state, ns, person.first) < own; }));
+    return static_cast<int>(std::ranges::count_if(people->second, [&](const auto& person) {
+        return milligpus_held_by(state, ns, person.first) < own;
+    }));
 }
 
 bool PersonRanks::has_rivals(const model::Job& job) const {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Orders namespaces by their recent usage and their weights, people by their GPUs, and jobs by their age. Pure.
+// Orders namespaces by their recent usage and their weights, people by their GPUs, and jobs by their age.
+// Pure.
 #pragma once
 #include <map>
 
@@ -29,8 +30,8 @@ struct ShareRank {
 using ShareRanks = std::map<std::string, ShareRank>;  // by namespace
 ShareRanks fair_share_ranks(const State& state, int64_t now);
 
-// Orders the people who wait in each namespace by the GPUs that they hold there. Ranks, unlike amounts, seldom
-// change, so the queue is seldom sorted again.
+// Orders the people who wait in each namespace by the GPUs that they hold there. Ranks, unlike amounts,
+// seldom change, so the queue is seldom sorted again.
 class PersonRanks {
  public:
     void add(const model::Job& waiting);

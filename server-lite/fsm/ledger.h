@@ -19,8 +19,7 @@ class Ledger {
  public:
     // Notes that `after` replaces `before`, either of which may be null, and sets `after->rate`. `parsed` is
     // `after` with its resources, or null.
-    void note(State& state, const AllocRecord* before, AllocRecord* after,
-              const model::Allocation* parsed);
+    void note(State& state, const AllocRecord* before, AllocRecord* after, const model::Allocation* parsed);
     void commit(StateWriter& writer);
 
  private:

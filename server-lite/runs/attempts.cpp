@@ -53,12 +53,14 @@ std::string_view attempt_outcome(const AllocRecord& record) {
 void accept_node_fault(const State& state, const AllocRecord& record, model::Allocation& report) {
     if (report.node_fault() == model::NODE_FAULT_NONE) return;
     const auto& stored = record.brief;
-    // Only the first final report decides. A client that has lost its state does not know that tasks have run.
+    // Only the first final report decides. A client that has lost its state does not know that tasks have
+    // run.
     const bool is_credible =
         stored.client_terminal ? report.node_fault() == record.alloc->node_fault()
         : report.node_fault() == model::NODE_FAULT_NOT_STARTED
             ? stored.client_status == model::kAllocClientPending && !model::awaits_missing_node(*record.alloc)
-            : report.node_fault() == model::NODE_FAULT_CHECK_FAILED && report.end_cause() == model::END_FAILED;
+            : report.node_fault() == model::NODE_FAULT_CHECK_FAILED &&
+                  report.end_cause() == model::END_FAILED;
     if (!has(state, Feature::NodeFaults) || record.job->type() != model::kJobTypeBatch || !is_credible ||
         !model::client_terminal(report))
         return report.clear_node_fault();

@@ -121,7 +121,8 @@ void lapse_if_overridden(const State& state, const model::Job& job, const model:
         forecast.set_overrides(forecast.overrides() + 1);
         // A job that fits beside the guarantees is overridden only while guaranteed work finds no other
         // suitable node. Without its reservation, borrowers could overtake it for ever.
-        if (forecast.overrides() < kOverridesMax || fits_beside_guarantees(state, job, reserved_use(forecast)))
+        if (forecast.overrides() < kOverridesMax ||
+            fits_beside_guarantees(state, job, reserved_use(forecast)))
             return;
         forecast.clear_overrides();
         forecast.set_lapsed_until(now + std::clamp(now - queue.waiting_since(), kLapseMinNs, kLapseMaxNs));

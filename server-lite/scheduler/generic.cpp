@@ -118,7 +118,8 @@ class Placements {
 
     // Returns true if other waiting jobs must be offered the capacity first. The queue then gives the job
     // another turn.
-    bool exceeds_turn(const PlaceWish& wish, const GroupCounts& rest_of_gang, const PlaceOption& option) const {
+    bool exceeds_turn(const PlaceWish& wish, const GroupCounts& rest_of_gang,
+                      const PlaceOption& option) const {
         if (makes_room(wish) || wish.earlier) return false;  // it only keeps the job as it is
         const auto& queue = *work_.queue;
         const bool has_had_its_share = queue.allocations_max() > 0 && wish.group->gang().empty() &&
@@ -344,7 +345,7 @@ class Placements {
     NodeAvoidance& avoidance_;
     VersionPlacers placers_{work_};
     std::set<std::string> postponed_;  // groups; see exceeds_turn()
-    GroupCounts updates_;  // placed, or waiting for their images
+    GroupCounts updates_;              // placed, or waiting for their images
 };
 
 }  // namespace

@@ -65,9 +65,9 @@ enum class Feature : uint8_t {
     StoppedBy = 4,            // a run records who stopped it
     UniqueVolumeClaims = 4,   // a replica claims one sticky volume, the one that it used last
 
-    Maintenance = 5,  // announced drains, and the time at which a node became unavailable
+    Maintenance = 5,   // announced drains, and the time at which a node became unavailable
     CapacityWait = 5,  // a further replica of a proven version restarts the progress deadline
-    NodeFaults = 5,  // allocations record that their failure was the fault of their node
+    NodeFaults = 5,    // allocations record that their failure was the fault of their node
     GangWarnings = 5,  // members record the default preferences that their gang does not meet
 };
 

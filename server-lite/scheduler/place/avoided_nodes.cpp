@@ -39,8 +39,8 @@ RunTime run_time_of(const AllocRecord& record, int64_t now) {
     for (const auto& [name, task] : alloc.task_states())
         if (task.started_at() != 0) {
             const int64_t start = task.restarts() > 0 ? alloc.create_time() : task.started_at();
-            out.start = std::max(alloc.create_time(), std::min({start, out.start != 0 ? out.start : start,
-                                                                alloc.modify_time()}));
+            out.start = std::max(alloc.create_time(),
+                                 std::min({start, out.start != 0 ? out.start : start, alloc.modify_time()}));
         }
     return out;
 }
@@ -163,7 +163,8 @@ std::map<std::string, GroupSuspects, std::less<>> find_suspects(const State& sta
     std::map<std::string, GroupSuspects, std::less<>> out;
     for (const auto& group : job.task_groups()) {
         if (!group.gang().empty() || is_bound_by_volumes(group)) continue;
-        if (auto found = suspects_of_group(state, job, group, attempts[group.name()], now); !found.nodes.empty())
+        if (auto found = suspects_of_group(state, job, group, attempts[group.name()], now);
+            !found.nodes.empty())
             out.emplace(group.name(), std::move(found));
     }
     return out;
@@ -173,8 +174,8 @@ std::string describe_avoidance(const model::Evaluation& failed) {
     std::string out;  // the least, because the groups have no order
     for (const auto& [group, metric] : failed.failed_tg_allocs())
         for (const auto& shortage : metric.shortages())
-            if (model::shortage_kind(shortage) == model::ShortageKind::OtherNode && shortage.found_size() > 0 &&
-                (out.empty() || shortage.found(0) < out))
+            if (model::shortage_kind(shortage) == model::ShortageKind::OtherNode &&
+                shortage.found_size() > 0 && (out.empty() || shortage.found(0) < out))
                 out = shortage.found(0);
     return out;
 }
@@ -190,7 +191,8 @@ OtherNodes::OtherNodes(const State& state, const model::Job& job, const model::T
     const auto cache = node_cache_of(state);
     GroupView view(state, job, group, *cache);
     const auto need = Amounts::needed_by(group);
-    const bool one_per_node = view.distinct_hosts_job || view.distinct_hosts_group || !view.static_ports.empty();
+    const bool one_per_node =
+        view.distinct_hosts_job || view.distinct_hosts_group || !view.static_ports.empty();
     const NodeUsage idle;
     for (const auto& entry : cache->entries) {
         const auto& node = *entry.node;

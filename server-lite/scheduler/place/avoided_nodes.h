@@ -31,7 +31,7 @@ struct SuspectNode {
 struct GroupSuspects {
     std::map<std::string, SuspectNode, std::less<>> nodes;  // by ID
     bool works_elsewhere = false;                           // it runs or has succeeded on another node
-    bool throttled = false;                                 // if not, the failures are taken for the job's own
+    bool throttled = false;  // if not, the failures are taken for the job's own
 };
 
 // Returns the suspects of each group that has any, by name. Only a batch job's current version counts. Gangs

@@ -65,8 +65,7 @@ class Evictor {
     };
 
     // `taken` are the victims that were chosen before this one.
-    bool may_evict(const Victim& victim, const Claim& claim,
-                   std::span<const VictimPtr> taken) const;
+    bool may_evict(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const;
     bool may_reclaim(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const;
     VictimRank victim_rank(const Victim& victim, const Claim& claim) const;
     Eviction find_eviction(const PlaceRequest& request, const GroupView& group,

@@ -48,7 +48,8 @@ class Victims {
  public:
     explicit Victims(const State& state) : state_(state) {}
     VictimPtr of(const AllocPtr& record) const;
-    // Lists the quota's victims, apart from `job`: the lowest priority first, then the smallest and the newest.
+    // Lists the quota's victims, apart from `job`: the lowest priority first, then the smallest and the
+    // newest.
     std::vector<VictimPtr> in_quota(std::string_view quota, const model::Job& job) const;
 
  private:

@@ -24,7 +24,8 @@ Guarantees::Quota* Guarantees::quota_of(const AllocRecord& record) const {
     const auto& limit = quota_limit_in(state_, name, job_.region());
     if (!limit.has_guaranteed()) return nullptr;
     const auto [found, fresh] = quotas_.try_emplace(name);
-    if (fresh) found->second = {dimensions_of(state_, limit.guaranteed()), use_of_quota(state_, name), {}, {}};
+    if (fresh)
+        found->second = {dimensions_of(state_, limit.guaranteed()), use_of_quota(state_, name), {}, {}};
     return &found->second;
 }
 

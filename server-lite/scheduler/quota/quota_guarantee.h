@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides which running work a quota's guarantee covers, and which a claim may take.
 //
-// A guarantee goes to the quota's work in the order of its Standing. Work is covered if the quota's work of the
-// same or a higher standing fits within the guarantee; the rest borrows. Among equals, any may be taken until
-// the others fit, and the Evictor prefers the newest. If the oldest were exempt instead, a few of them on each
-// node would keep another team from ever claiming a whole one.
+// A guarantee goes to the quota's work in the order of its Standing. Work is covered if the quota's work of
+// the same or a higher standing fits within the guarantee; the rest borrows. Among equals, any may be taken
+// until the others fit, and the Evictor prefers the newest. If the oldest were exempt instead, a few of them
+// on each node would keep another team from ever claiming a whole one.
 //
 // A victim cannot take its capacity back, because the work that stays leaves it no claim. Pure.
 #pragma once
@@ -27,14 +27,14 @@ class Guarantees {
     void count(const AllocRecord& record, int by);
 
     // In these two, `taken` are victims that have been chosen but not counted yet.
-    // Returns true if the job must not preempt the victim, because another quota's guarantee covers it. System
-    // jobs ignore this protection.
+    // Returns true if the job must not preempt the victim, because another quota's guarantee covers it.
+    // System jobs ignore this protection.
     bool protects(const Victim& victim, std::span<const VictimPtr> taken = {}) const;
     // Returns true if the victim must give way to `claim`, once its minimum run time is over.
     bool yields(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken = {}) const;
 
-    // Returns the end of the victim's minimum run time, or 0 if it has none. Work that was placed after the job
-    // began to wait must not prolong that wait. `waiting_since` is 0 if the job has not waited.
+    // Returns the end of the victim's minimum run time, or 0 if it has none. Work that was placed after the
+    // job began to wait must not prolong that wait. `waiting_since` is 0 if the job has not waited.
     int64_t min_run_time_end(const Victim& victim, int64_t waiting_since) const;
     bool is_teammate(const Victim& victim) const;
 

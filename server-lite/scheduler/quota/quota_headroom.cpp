@@ -259,8 +259,7 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     // So does one that may free quota by eviction, or whose message names a limit that has changed.
     const bool may_evict = may_preempt(state.config(), job.type()) ||
                            (job.type() == model::kJobTypeService && headroom.has_guarantee());
-    if (may_evict || state.quotas.get(headroom.name())->modify_index() > eval.snapshot_index())
-        return false;
+    if (may_evict || state.quotas.get(headroom.name())->modify_index() > eval.snapshot_index()) return false;
     const auto all_lack = [&] {
         return std::all_of(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
                            [&](const auto& failed) {

@@ -47,7 +47,8 @@ class QuotaHeadroom {
     // Returns true if `demand` would exceed a limit even if the quota were unused.
     bool never_fits(const QuotaDemand& demand) const;
     // Returns the guaranteed resources that `demand` needs, or none if it exceeds the guarantee of any of
-    // them. A service gets what the quota's other services leave, and batch work what all running work leaves.
+    // them. A service gets what the quota's other services leave, and batch work what all running work
+    // leaves.
     Claim claim(const QuotaDemand& demand) const;
 
  private:
@@ -76,10 +77,10 @@ class QuotaHeadroom {
     // For each of limits_, what stopping allocations use beyond their replacements.
     std::vector<int64_t> stopping_before_, stopping_now_;
     std::set<const AllocRecord*> vacated_;
-    mutable std::optional<QuotaUse> service_use_;                    // needs a scan, so it is read on first use
+    mutable std::optional<QuotaUse> service_use_;  // needs a scan, so it is read on first use
     mutable std::vector<std::pair<QuotaUse, int>> service_changes_;  // that `service_use_` lacks
-    std::vector<int64_t> reserved_;                       // for each of limits_
-    std::vector<ReservedGuarantee> reserved_guarantees_;  // for each of guaranteed_
+    std::vector<int64_t> reserved_;                                  // for each of limits_
+    std::vector<ReservedGuarantee> reserved_guarantees_;             // for each of guaranteed_
 };
 
 // Returns true if a gang or an allocation of the job is larger than its whole quota.

@@ -14,7 +14,8 @@ constexpr int64_t kAvoidanceReviewNs = 5 * kMinute;
 // Returns true if the wish would lose its data on another node.
 bool needs_its_node(const PlaceWish& wish) {
     const auto& disk = wish.group->ephemeral_disk();
-    return wish.resumes || is_bound_by_volumes(*wish.group) || (wish.previous && disk.sticky() && !disk.migrate());
+    return wish.resumes || is_bound_by_volumes(*wish.group) ||
+           (wish.previous && disk.sticky() && !disk.migrate());
 }
 
 bool is_forced_retry(const PlaceWish& wish) {
@@ -80,7 +81,8 @@ NodeAvoidance::Closed NodeAvoidance::closed_to(const PlaceWish& wish) const {
     Closed out;
     if (const auto retry = retries_.find(wish.name); retry != retries_.end()) out = retry->second;
     const auto found = suspects_.find(wish.group->name());
-    if (found != suspects_.end() && found->second.throttled && !needs_its_node(wish) && !is_forced_retry(wish))
+    if (found != suspects_.end() && found->second.throttled && !needs_its_node(wish) &&
+        !is_forced_retry(wish))
         out.suspects = &found->second;
     return out;
 }
@@ -104,7 +106,8 @@ void NodeAvoidance::apply(const PlaceWish& wish) {
         avoid_suspects(applied_.suspects, true);
     }
     if (before.failed_on)
-        work_.placer->set_avoided(before.failed_on->id(), is_closed(applied_.suspects, before.failed_on->id()));
+        work_.placer->set_avoided(before.failed_on->id(),
+                                  is_closed(applied_.suspects, before.failed_on->id()));
     if (applied_.failed_on) work_.placer->set_avoided(applied_.failed_on->id(), true);
 }
 
@@ -149,10 +152,10 @@ void NodeAvoidance::follow_up() {
         if (!failure->second.quota_exhausted().empty()) continue;
         auto& shortage = *failure->second.add_shortages();
         shortage.set_what(model::kOtherNodeShortage);
-        shortage.add_found(fmt::format(
-            "it failed on node {:?}, which {}", wait.first->name(),
-            wait.occupied ? "gets one index at a time"
-                          : "it avoids until " + format_rfc3339(wait.until / kSecond * kSecond)));
+        shortage.add_found(
+            fmt::format("it failed on node {:?}, which {}", wait.first->name(),
+                        wait.occupied ? "gets one index at a time"
+                                      : "it avoids until " + format_rfc3339(wait.until / kSecond * kSecond)));
     }
     if (next) evaluate_at(work_, *next, model::kTriggerRetryFailedAlloc);
 }

@@ -31,8 +31,8 @@ class NodeAvoidance {
         int64_t until = 0;  // of `failed_on`
     };
     struct Wait {
-        Closed to_all;             // of the group's failed placements
-        NodePtr first = nullptr;   // the closed node that opens first
+        Closed to_all;            // of the group's failed placements
+        NodePtr first = nullptr;  // the closed node that opens first
         int64_t until = INT64_MAX;
         bool occupied = false;
     };

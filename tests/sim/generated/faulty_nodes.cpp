@@ -70,9 +70,10 @@ void check_avoidance(Ledger& ledger, const State& before, const State& state, co
                                   previous->brief.end_cause == model::END_FAILED &&
                                   previous->brief.stop_reason == model::STOP_RESCHEDULED &&
                                   previous->job->job_modify_index() == job.job_modify_index();
-    ledger.check("a retry waits for another node",
-                 !retries_in_place || placed.brief.create_time > previous->brief.create_time + 10 * kMinute - kSecond,
-                 describe(attempt));
+    ledger.check(
+        "a retry waits for another node",
+        !retries_in_place || placed.brief.create_time > previous->brief.create_time + 10 * kMinute - kSecond,
+        describe(attempt));
 }
 
 void check_excuses(Ledger& ledger, const model::Job& job, const std::string& slot, std::string_view outcome) {
@@ -88,10 +89,11 @@ void check_excuses(Ledger& ledger, const model::Job& job, const std::string& slo
     // The servers believe a client only if they have not given its allocation up.
     if (!last || last->unreachable || last->released || last->abandoned || last->reported_at == 0) return;
     if (outcome == model::kRunPreempted || outcome == model::kRunInterrupted)
-        ledger.check("an attempt that never started is repeated", !last->processes.empty() || last->node_failed,
-                     describe(*last));
+        ledger.check("an attempt that never started is repeated",
+                     !last->processes.empty() || last->node_failed, describe(*last));
     if (outcome != model::kRunFailed || attempts > 5) return;
-    const bool may_repeat = !group.has_requeue() || group.requeue() || group.reschedule_policy().attempts() > 0;
+    const bool may_repeat =
+        !group.has_requeue() || group.requeue() || group.reschedule_policy().attempts() > 0;
     ledger.check("a node's fault costs no retry", !last->setup_failed && !(last->check_failed && may_repeat),
                  describe(*last));
 }

@@ -34,7 +34,8 @@ class FaultyNode : public ::testing::Test {
     int64_t count(const std::string& status) {
         cluster::RunGetRequest request;
         request.set_job_id("a");
-        const auto run = cluster_->servers->call_sync<cluster::RunGetResponse>("Runs.Get", request).value().run();
+        const auto run =
+            cluster_->servers->call_sync<cluster::RunGetResponse>("Runs.Get", request).value().run();
         return run.counts().contains(status) ? run.counts().at(status) : 0;
     }
     int64_t attempts_on(const std::string& node) const {
@@ -46,11 +47,13 @@ class FaultyNode : public ::testing::Test {
         std::string out;
         const auto health = cluster_->servers->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems",
                                                                                     cluster::ListRequest());
-        for (const auto& one : health.value().list().problems()) out += one.kind() + ": " + one.description() + "\n";
+        for (const auto& one : health.value().list().problems())
+            out += one.kind() + ": " + one.description() + "\n";
         return out;
     }
     std::string queue_reason() {
-        const auto queue = cluster_->servers->call_sync<cluster::QueueResponse>("Queue.List", cluster::QueueRequest());
+        const auto queue =
+            cluster_->servers->call_sync<cluster::QueueResponse>("Queue.List", cluster::QueueRequest());
         for (const auto& job : queue.value().queue().jobs())
             if (job.job_id() == "a") return job.reason() + ": " + job.description();
         return "";
@@ -117,7 +120,8 @@ TEST_F(FaultyNode, AFailedCheckExcusesOnlyWorkThatMayBeRepeated) {
 TEST_F(FaultyNode, WorkThatIsPreemptedBeforeItsStartRunsLaterWithoutRequeue) {
     for (const char* kind : {"count=1", "count=2 gang=together"}) {
         play("cluster preemption");
-        play(fmt::format("kill-agent node=0\nrun job=a {} memory=900 no-requeue priority=20\nwait s=1", kind));
+        play(
+            fmt::format("kill-agent node=0\nrun job=a {} memory=900 no-requeue priority=20\nwait s=1", kind));
         play("run job=urgent memory=1900 priority=80 runs=10\nwait s=1\nboot node=0\nwait s=90");
         EXPECT_EQ(count("preempted"), 0) << kind;
         EXPECT_EQ(attempts_on("n0"), 2 * count("succeeded")) << kind;

@@ -118,7 +118,8 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"scale job count=5", "wait s=200|620"},
     {"break-node node checked?", "run job=sweep count=5|8 memory=600|900 runs=12|30 reschedules=1|2",
      "wait s=20|60", "repair-hardware node"},
-    {"break-setup node", "run job", "run job=sweep count=5 memory=900 runs=12 no-requeue?", "wait s=20|60", "repair-hardware node"},
+    {"break-setup node", "run job", "run job=sweep count=5 memory=900 runs=12 no-requeue?", "wait s=20|60",
+     "repair-hardware node"},
 };
 
 // Some seeds run a service with several replicas beside waiting batch work, and mostly do this to it.

@@ -212,7 +212,8 @@ void GpuChecks::check_eviction(const GpuView& after, const Unit& victim, const A
                               fmt::format("{} evicts {}", by->brief.name, victim.name()));
         const auto was_needed = [&](const Unit& lost) {
             return lost.team() == victim.team() && !after.unit_of(lost.allocs[0]->brief.id) &&
-                   after.count_gpus_down_to(victim) + std::ssize(lost.gpus) > after.quota(victim.team()).guarantee;
+                   after.count_gpus_down_to(victim) + std::ssize(lost.gpus) >
+                       after.quota(victim.team()).guarantee;
         };
         cluster_.ledger.check("only a team's last victim takes it below its guarantee",
                               std::ranges::any_of(history_.back().units, was_needed), victim.name());

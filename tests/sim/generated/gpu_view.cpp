@@ -199,7 +199,8 @@ std::set<const Unit*> GpuView::uncovered(const std::string& team, const UnitFilt
 }
 
 int64_t GpuView::count_gpus_down_to(const Unit& unit) const {
-    return count_gpus([&](const Unit& other) { return other.team() == unit.team() && !unit.precedes(other); });
+    return count_gpus(
+        [&](const Unit& other) { return other.team() == unit.team() && !unit.precedes(other); });
 }
 
 bool GpuView::is_covered(const Unit& unit, int64_t claimed) const {
