@@ -38,7 +38,8 @@ EXCLUDED_CASES = {
             "requires the CLI to give up when the profile's server refuses the connection, although another is up",
     },
     "gpus": {
-        "EightH200.test_a_sweep_avoids_only_a_node_that_fails_alone": "requires a broken node to fail three indexes at once",
+        "EightH200.test_a_sweep_avoids_only_a_node_that_fails_alone":
+            "requires a broken node to fail three indexes at once",
     },
     "gpu_containers": {
         "Containers.test_two_device_blocks_and_shared_memory_as_large_as_the_task":

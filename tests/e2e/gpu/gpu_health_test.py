@@ -123,7 +123,8 @@ class Health(Machines):
         check = Path(self.enterContext(tempfile.TemporaryDirectory()), "check")
         check.write_text('#!/bin/sh\n! rm "$0.broken"\n')
         check.chmod(0o755)
-        agent = self.machine(config=f'client {{\n options = {{ "check.program" = "{check}", "check.interval" = "1h" }}\n}}')
+        options = f'"check.program" = "{check}", "check.interval" = "1h"'
+        agent = self.machine(config=f"client {{\n options = {{ {options} }}\n}}")
         agent.run_job(job("train", [gpu_task(f"touch {check}.broken; exit 1")], "batch",
                           RestartPolicy={"Attempts": 0, "Mode": "fail"}, ReschedulePolicy={"Attempts": 0}))
         self.assertIn("check failed afterwards", str(agent.wait_status("train", "failed")))

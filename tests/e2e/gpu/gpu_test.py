@@ -173,12 +173,13 @@ class EightH200(Machines):
     def test_a_sweep_avoids_only_a_node_that_fails_alone(self) -> None:
         good = self.machine()
         self.machine(server=False, servers=[f"127.0.0.1:{good.rpc}"])
-        once = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "ReschedulePolicy": {"Attempts": 0},
-                "Networks": [{"ReservedPorts": [{"Label": "one_per_node", "Value": 9}]}]}
+        once = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "ReschedulePolicy": {"Attempts": 0}}
+        one_per_node = [{"ReservedPorts": [{"Label": "one_per_node", "Value": 9}]}]
         script = f"test /v1/node/${{node.unique.id}} = {good.node} && until test -e {good.dir}/go; do sleep 0.1; done"
-        good.run_job(job("sweep", [task(command="/bin/sh", args=("-c", script))], "batch", 10, **once))
+        good.run_job(job("sweep", [task(command="/bin/sh", args=("-c", script))], "batch", 10, Networks=one_per_node,
+                         **once))
         wait_for("the problem", lambda: "node-avoided" in good.cli("health", "-json", ok=False).stdout, every=0.2)
-        good.run_job(job("broken", [task(command="/bin/false")], "batch", 5, **{**once, "Networks": []}))
+        good.run_job(job("broken", [task(command="/bin/false")], "batch", 5, **once))
         good.wait_status("broken", "failed", 5)
         os.mkdir(f"{good.dir}/go")
         wait_for("the end", lambda: good.get("/v1/run/sweep")["Status"] == "failed")
