@@ -101,8 +101,10 @@ void check_unproven_update(Ledger& ledger, const State& state, const AllocRecord
     if (deployment->task_groups().at(group.name()).healthy_allocs() > 0) return;
     const auto is_trial = [&](const AllocPtr& other) {
         const auto& known = ledger.attempt(*other->alloc, *other->job);
-        return known.displaces_healthy && !known.node_failed && !other->brief.server_terminal &&
-               other->brief.deployment_id == deployment->id() && other->alloc.task_group() == group.name();
+        // One that was healthy before an in-place update was the trial of an earlier version.
+        return known.displaces_healthy && !known.has_been_healthy && !known.node_failed &&
+               !other->brief.server_terminal && other->brief.deployment_id == deployment->id() &&
+               other->alloc.task_group() == group.name();
     };
     ledger.check("an unproven version stays within max_parallel",
                  std::ranges::count_if(state.job_allocs(namespace_of(attempt.job_id), attempt.job_id),
@@ -181,6 +183,7 @@ void check_availability(Ledger& ledger, const State& state, const AllocRecord* b
     if (!before && after.brief.create_index > state.restored) check_unproven_update(ledger, state, after);
     auto& attempt = ledger.attempt(*after.alloc, *after.job);
     attempt.was_healthy = after.brief.healthy.value_or(false);
+    attempt.has_been_healthy |= attempt.was_healthy;
     if (!before || before->brief.terminal() || before->alloc->desired_transition().migrate() ||
         model::runs_to_completion(job->type()))
         return;
