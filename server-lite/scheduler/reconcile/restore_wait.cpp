@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/reconcile/restore_wait.h"
 
+#include "base/clock.h"
 #include "model/endings.h"
 #include "model/shortages.h"
 #include "model/status.h"
@@ -9,6 +10,10 @@
 
 namespace drover::server::detail {
 namespace {
+
+// How long a replica that the snapshot has not placed waits for a node that may be running it. Placing it
+// twice only restarts it, so a dead node must not keep it down for the whole wait.
+constexpr int64_t kUnplacedReplicaWaitNs = kMinute;
 
 // Returns true if a node has reported the last allocation that followed the wish's predecessor.
 bool successor_is_reported(const Work& work, const PlaceWish& wish) {
@@ -50,9 +55,13 @@ RestoreWait hold_for_missing_nodes(const Work& work, Reconciled& wanted) {
         return wait;
     const bool waiting = waits_for_nodes(work.state);
     const bool batch = waiting && model::runs_to_completion(work.job->type());
+    const int64_t unplaced_until = work.state.last_restore->time() + kUnplacedReplicaWaitNs;
+    const bool holds_unplaced = waiting && !batch && work.now < unplaced_until;
     for (auto& wish : std::exchange(wanted.place, {})) {
-        const bool held =
-            batch || (waiting && successor_is_unreported(work, wish)) || volume_may_be_outdated(work, wish);
+        const bool may_run_unseen = holds_unplaced && !wish.previous && !wish.canary;
+        if (may_run_unseen) wait.review_at = unplaced_until;
+        const bool held = batch || may_run_unseen || (waiting && successor_is_unreported(work, wish)) ||
+                          volume_may_be_outdated(work, wish);
         // A gang with unreported members looks incomplete, and would be restarted.
         wait.whole_job = wait.whole_job || batch || (held && !wish.group->gang().empty());
         (held ? wait.held : wanted.place).push_back(std::move(wish));
@@ -61,6 +70,7 @@ RestoreWait hold_for_missing_nodes(const Work& work, Reconciled& wanted) {
 }
 
 void report_restore_wait(Work& work, const RestoreWait& wait) {
+    if (wait.review_at != 0) evaluate_at(work, wait.review_at, kTriggerRestore);
     for (const auto& wish : wait.held) {
         model::AllocationMetric metric;
         if (!work.failed.contains(wish.group->name())) {

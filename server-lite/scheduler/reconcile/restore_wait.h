@@ -10,6 +10,7 @@ namespace drover::server::detail {
 struct RestoreWait {
     std::vector<PlaceWish> held;
     bool whole_job = false;  // the evaluation must change nothing else either
+    int64_t review_at = 0;   // when some of them stop waiting, even if nodes are still missing
 };
 
 // Moves the placements that must wait out of `wanted`.

@@ -13,6 +13,9 @@ bool snapshot_wants(const State& saved, const AllocRecord& record) {
     if (!job || job->stop() || record.brief.terminal() || saved.alloc(record.brief.id) ||
         record.alloc->deployment_status().canary())
         return false;
+    // With ACLs, a version that the snapshot lacks needs a proof, and the simulated snapshots have no keys.
+    if (!saved.access_tokens.empty() && record.job->job_modify_index() > job->job_modify_index())
+        return false;
     const bool has_ended = model::runs_to_completion(job->type()) && job->status() == model::kJobStatusDead;
     const auto avoids_node = [&](const model::Constraint& one) {
         return one.operand() == "!=" && one.r_target() == record.alloc->node_name();
