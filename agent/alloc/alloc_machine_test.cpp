@@ -152,7 +152,8 @@ TEST(AllocMachine, ASetupErrorFailsTheTasksWithItsReason) {
     Harness dirs;
     dirs.step(Begin{});
     dirs.step(Stored{});
-    EXPECT_EQ(dirs.step(DirsBuilt{"no space left"}), "web: resume");
+    EXPECT_EQ(dirs.step(DirsBuilt{"no space left"}),
+              "web: The node could not prepare the allocation, web: resume");
     EXPECT_EQ(dirs.evaluate(), "web: failed to setup alloc: no space left");
     Harness hooks;
     hooks.step(Begin{});

@@ -440,7 +440,8 @@ TEST_F(AllocRegistryTest, ADirectoryThatCannotBeMadeFailsTheAllocation) {
     give(alloc);
     ASSERT_TRUE(agent_->wait_status(alloc.id(), "failed"));
     const auto update = agent_->last(alloc.id());
-    const auto& event = update.task_states().at("server").events(1);
+    EXPECT_EQ(update.node_fault(), model::NODE_FAULT_NOT_STARTED);
+    const auto& event = update.task_states().at("server").events(2);
     EXPECT_EQ(event.type(), "Setup Failure");
     EXPECT_NE(event.display_message().find(dir_ + "/alloc/" + alloc.id()), std::string::npos)
         << event.display_message();
