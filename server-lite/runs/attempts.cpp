@@ -44,9 +44,6 @@ std::string_view attempt_outcome(const AllocRecord& record) {
     // A preempted task may save its work and exit with any code before it is killed.
     if (record.brief.server_terminal && record.alloc->desired_status() == model::kAllocDesiredEvict)
         return model::kRunPreempted;
-    // The node's fault would have been excused, so it is the cancellation that ends the index.
-    if (reason == model::STOP_INDEX_CANCELLED && record.alloc->node_fault() != model::NODE_FAULT_NONE)
-        return model::kRunCancelled;
     if (cause == model::END_FAILED) return model::kRunFailed;
     const bool interrupted = cause == model::END_INTERRUPTED || cause == model::END_DISCONNECTED ||
                              reason == model::STOP_NONE || model::is_interruption(reason);

@@ -148,8 +148,13 @@ bool awaited_another_attempt(const RunInput& in, const RunSlot& slot, const mode
                              std::string_view outcome) {
     const bool requeued = is_requeued(outcome, group);
     if (!requeued && (outcome != model::kRunFailed || !slot.latest)) return false;
-    if (slot.status == model::kRunCancelled)
-        return requeued || !slot.latest->alloc->followup_eval_id().empty();
+    if (slot.status == model::kRunCancelled) {
+        if (requeued) return true;
+        const auto& failed = *slot.latest->alloc;
+        const bool is_excused =
+            failed.node_fault() != model::NODE_FAULT_NONE && model::is_requeued_after_fault(failed, group);
+        return is_excused || !failed.followup_eval_id().empty();
+    }
     if (in.ended) return false;
     const bool latest_failed = slot.latest && slot.latest->brief.client_status == model::kAllocClientFailed;
     if (!latest_failed || !in.options.is_rescheduled) return requeued;
