@@ -29,14 +29,8 @@ constexpr int64_t kPinnedMinNs = kHour;
 
 class Forecaster {
  public:
-    // `counts_on_absent`: also uses absent nodes without an announced end that the job has not reserved yet.
-    Forecaster(const ScheduleInput& input, const model::Job& job, bool counts_on_absent = false)
-        : input_(input),
-          state_(*input.state),
-          queue_(*input.queue),
-          job_(job),
-          now_(input.now),
-          counts_on_absent_(counts_on_absent) {
+    Forecaster(const ScheduleInput& input, const model::Job& job)
+        : input_(input), state_(*input.state), queue_(*input.queue), job_(job), now_(input.now) {
         out_.set_namespace_(job.namespace_());
         out_.set_job_id(job.id());
         out_.set_made_at(now_);
@@ -63,11 +57,7 @@ class Forecaster {
             now_ < queue_.previous().pinned_until() &&
             search(static_cast<size_t>(std::ranges::count(nodes_, true, &Candidate::previous)));
         const size_t few = std::min(nodes_.size(), kForecastNodes + wanted_);
-        if (!pinned && !search(few) && (few == nodes_.size() || !search(nodes_.size()))) {
-            // An absent node looks empty, but may be gone for good. So it is the last resort.
-            if (left_out_absent_) return Forecaster(input_, job_, true).run(failed);
-            explain_failure();
-        }
+        if (!pinned && !search(few) && (few == nodes_.size() || !search(nodes_.size()))) explain_failure();
         if (out_.outcome() != model::Forecast::FITS) return out_;
         note_unavailable_nodes();
         // A namespace at its limit must not hold idle nodes too. Nodes that the job once had to wait for stay
@@ -158,11 +148,10 @@ class Forecaster {
             if (!feasible[i] || !entry.available.exhausted_by(need_.plain).empty()) continue;
             const auto availability = availability_of(*entry.node, now_);
             if (drain_rule_.first_start(availability, now_) == kNeverEnds) continue;
-            if (availability.assumed && !counts_on_absent_ && !previous.contains(entry.id))
-                left_out_absent_ = true;
-            else
-                nodes_.push_back({entry.node.get(), entry.hardware.get(), &state_.usage_of(entry.id),
-                                  previous.contains(entry.id), availability});
+            // A node that has left without notice looks empty, but may be gone for good.
+            if (availability.assumed && !previous.contains(entry.id)) continue;
+            nodes_.push_back({entry.node.get(), entry.hardware.get(), &state_.usage_of(entry.id),
+                              previous.contains(entry.id), availability});
         }
         for (auto& candidate : nodes_) candidate.full_now = is_full_now(candidate);
         std::ranges::stable_sort(
@@ -509,8 +498,6 @@ class Forecaster {
     const model::QueueContext& queue_;
     const model::Job& job_;
     const int64_t now_;
-    const bool counts_on_absent_;
-    bool left_out_absent_ = false;
     const DrainRule drain_rule_{job_, state_.job_allocs(job_.namespace_(), job_.id())};
     const std::shared_ptr<const NodeCache> cache_ = node_cache_of(state_);
     const Victims victims_{state_};
