@@ -11,6 +11,7 @@ drover_server_module(
     freed_capacity.cpp
     plan_check.cpp
     plan_throttle.cpp
+    queue_order.cpp
     queue_report.cpp
     rejection_tracker.cpp
 )

@@ -5,9 +5,7 @@
 #include "model/status.h"
 #include "server-lite/broker/blocked_evals.h"
 #include "server-lite/broker/eval_broker.h"
-#include "server-lite/broker/fair_share.h"
 #include "server-lite/broker/forecast_changes.h"
-#include "server-lite/runs/dependencies.h"
 #include "server-lite/scheduler/quota/preempt.h"
 #include "server-lite/scheduler/quota/quota_headroom.h"
 #include "server-lite/state/accounting.h"
@@ -25,12 +23,6 @@ constexpr int64_t kClaimIntervalNs = kMinute;
 // Covered jobs that fit nowhere must not take all turns while capacity is freed again and again.
 constexpr int kFailedClaimsMax = 16;
 
-// Returns the time at which the job's age level next rises.
-int64_t next_ageing_of(const BatchQueue::Entry& entry) {
-    return entry.age_level < kAgeLevelMax ? entry.since + age_level_threshold(entry.age_level + 1)
-                                          : INT64_MAX;
-}
-
 JobId queued_job_id(const model::Evaluation& eval) {
     return {eval.namespace_(), eval.job_id()};
 }
@@ -44,27 +36,6 @@ bool is_postponed(const model::Evaluation& eval) {
         return std::ranges::count(group.second.shortages(), model::ShortageKind::QueueTurn,
                                   model::shortage_kind) > 0;
     });
-}
-
-// Returns true if a replica has ended or must move, and its replacement is not placed.
-bool lacks_replacement(const AllocRecord& replica, const model::Evaluation& eval) {
-    const auto& alloc = *replica.alloc;
-    const bool is_wanted =
-        replica.brief.stop_reason != model::STOP_NOT_NEEDED &&
-        (eval.failed_tg_allocs().empty() || eval.failed_tg_allocs().contains(alloc.task_group()));
-    return is_wanted && alloc.next_allocation().empty() &&
-           (replica.brief.terminal() || alloc.desired_transition().migrate());
-}
-
-// Returns the job's priority, raised for a replica's replacement so that it precedes all batch work that
-// could not preempt it at once.
-int64_t queue_priority(const model::Evaluation& eval, const model::Job& job, const State& state) {
-    // The job's priority caps the evaluation's, which admission policies do not see.
-    const int64_t priority = std::min<int64_t>(eval.priority(), job.priority());
-    const auto waits = [&](const AllocPtr& replica) { return lacks_replacement(*replica, eval); };
-    if (!is_service(eval) || std::ranges::none_of(state.job_allocs(job.namespace_(), job.id()), waits))
-        return priority;
-    return priority + (may_preempt(state.config(), model::kJobTypeBatch) ? kPreemptionDelta - 1 : INT32_MAX);
 }
 
 std::vector<Amounts> minimum_needs(const model::Evaluation& eval, const model::Job& job, const State& state) {
@@ -97,28 +68,6 @@ bool BatchQueue::takes(const model::Evaluation& eval, const State& state) {
                                       [&](const auto& group) { return gpus_needed(state, *job, group) > 0; });
 }
 
-BatchQueue::Entry BatchQueue::entry_for(EvalPtr eval, const State& state) const {
-    const auto job = state.job(eval->namespace_(), eval->job_id());
-    int64_t since = job ? eligible_time(state, *job) : now_;
-    // A job that is making progress does not age, or a large array would soon precede everything else.
-    for (const auto& record : state.job_allocs(eval->namespace_(), eval->job_id()))
-        since =
-            std::max(since, record->brief.terminal() ? record->brief.modify_time : record->brief.create_time);
-    const uint64_t submitted = job ? job->job_modify_index() : eval->job_modify_index();
-    Entry entry{std::move(eval), submitted, since, fair_share_ ? age_level(now_ - since) : 0};
-    entry.priority = job ? queue_priority(*entry.eval, *job, state) : entry.eval->priority();
-    if (job && fair_share_) entry.person_rank = people_.rank_of(state, *job);
-    return entry;
-}
-
-BatchQueue::Rank BatchQueue::rank_of(const Entry& entry) const {
-    const auto& eval = *entry.eval;
-    const auto found = shares_.find(eval.namespace_());
-    const ShareRank share = found == shares_.end() ? ShareRank() : found->second;
-    const int level = entry.age_level + (share.light ? kAgeLevelMax : 0);
-    return {-entry.priority, -level, share.rank, entry.person_rank, entry.submitted, queued_job_id(eval)};
-}
-
 BatchQueue::Waiting* BatchQueue::find(const JobId& job) {
     if (const auto known = ranks_.find(job); known != ranks_.end()) return &queue_.at(known->second);
     return current_ && queued_job_id(*current_->waiting.eval) == job ? &current_->waiting : nullptr;
@@ -146,7 +95,7 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
         waiting.request = CoveredJobs::request_of(*waiting.job, *eval);
     }
     const std::lock_guard lock(mutex_);
-    static_cast<Entry&>(waiting) = entry_for(eval, state);
+    static_cast<QueueEntry&>(waiting) = order_.entry_for(eval, state, now_);
     waiting.exceeds_quota = waiting.quota_alone && waiting.job && exceeds_quota_alone(state, *waiting.job);
     const bool had_turn = has_turn(eval->id());
     failed_claims_ += had_turn && current_->claims && current_->waiting.since == waiting.since;
@@ -165,15 +114,12 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     }
     drop(id);
     if (had_turn) end_turn();
-    if (waiting.job) people_.add(*waiting.job);
+    order_.add(waiting, waiting.job.get());
     waiting.claim_again_at = now_ + kClaimIntervalNs;
-    waiting.lane =
-        lanes_
-            .try_emplace({id.first, waiting.job ? waiting.job->node_pool() : "", eval->type()}, lanes_.size())
-            .first->second;
-    next_ageing_ = std::min(next_ageing_, next_ageing_of(waiting));
+    const std::string pool = waiting.job ? waiting.job->node_pool() : "";
+    waiting.lane = lanes_.try_emplace({id.first, pool, eval->type()}, lanes_.size()).first->second;
     needs_scan_ = true;
-    const Rank& rank = ranks_[id] = rank_of(waiting);
+    const QueueRank& rank = ranks_[id] = order_.rank_of(waiting);
     auto& queued = queue_[rank] = std::move(waiting);
     if (attempt.forecast) {
         replace_forecast(queued, attempt.forecast);
@@ -253,7 +199,7 @@ void BatchQueue::replace_forecast(Waiting& waiting, std::shared_ptr<const model:
     // Later reservations on the same nodes were planned around the old one.
     for (const auto& id : reserving_) {
         auto& other = *find(id);
-        if (other.forecast && rank_of(waiting) < rank_of(other) &&
+        if (other.forecast && order_.rank_of(waiting) < order_.rank_of(other) &&
             ((before && share_capacity(*before, *other.forecast)) ||
              (forecast && share_capacity(*forecast, *other.forecast))))
             other.basis = 0;
@@ -273,17 +219,18 @@ model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eva
     const bool respects_batch = !is_service(eval) || (ns && ns->runs().queue_gpu_services());
     // No reservation may hold up the replacements and updates of a service that runs.
     if (!respects_batch && state.job_of_live_alloc(eval.namespace_(), eval.job_id())) return context;
-    Entry entry = has_turn(eval.id()) ? Entry(current_->waiting)
-                                      : entry_for(std::make_shared<model::Evaluation>(eval), state);
+    QueueEntry entry = has_turn(eval.id())
+                           ? QueueEntry(current_->waiting)
+                           : order_.entry_for(std::make_shared<model::Evaluation>(eval), state, now_);
     if (is_service(eval) && !has_turn(eval.id())) entry.age_level = 0;  // running for long is not waiting
-    const Rank rank = rank_of(entry);
+    const QueueRank rank = order_.rank_of(entry);
     for (const auto& id : reserving_) {
         const auto& other = *find(id);
         if (id == rank.job || !(respects_batch || is_service(*other.eval))) continue;
         // Whatever its rank, a covered job would evict the borrowers that it finds there.
         const bool would_evict =
             other.forecast->reclaims() && other.forecast->quota() != quota_name_of(state, eval.namespace_());
-        if (would_evict || rank_of(other) < rank) *context.add_reservations() = *other.forecast;
+        if (would_evict || order_.rank_of(other) < rank) *context.add_reservations() = *other.forecast;
     }
     return context;
 }
@@ -327,23 +274,14 @@ bool BatchQueue::must_wait_for_claims(const model::Evaluation& eval, const State
     });
 }
 
-// Sorts the queue again if namespaces or people have changed places, or a job has aged.
 void BatchQueue::reorder(const State& state) {
-    const bool fair_share = uses_fair_share(state);
-    auto shares = fair_share ? fair_share_ranks(state, now_) : ShareRanks();
-    const bool people_moved = people_.update(state);
-    if (fair_share == fair_share_ && shares == shares_ && !people_moved && now_ < next_ageing_) return;
-    fair_share_ = fair_share;
-    shares_ = std::move(shares);
-    next_ageing_ = INT64_MAX;
+    if (!order_.update(state, now_)) return;
     needs_scan_ = true;
     for (auto unsorted = std::exchange(queue_, {}); !unsorted.empty();) {
         auto item = unsorted.extract(unsorted.begin());
         auto& waiting = item.mapped();
-        waiting.age_level = fair_share_ ? age_level(now_ - waiting.since) : 0;
-        waiting.person_rank = fair_share_ && waiting.job ? people_.rank_of(state, *waiting.job) : 0;
-        if (fair_share_) next_ageing_ = std::min(next_ageing_, next_ageing_of(waiting));
-        if (const Rank rank = rank_of(waiting); rank != item.key()) {
+        order_.renew(waiting, waiting.job.get(), state, now_);
+        if (const QueueRank rank = order_.rank_of(waiting); rank != item.key()) {
             item.key() = ranks_.at(rank.job) = rank;
             if (waiting.reserves()) waiting.basis = 0;
         }
@@ -403,18 +341,14 @@ BatchQueue::Waiting* BatchQueue::next_claimant(const State& state) {
 // Returns how many allocations the job may place before the next of its teammates holds fewer GPUs, or 0 for
 // no limit. Without it, an array would take all GPUs that are freed together.
 int64_t BatchQueue::allocations_before_teammate(const Waiting& waiting, const State& state) {
-    if (!fair_share_ || !waiting.job || !people_.has_rivals(*waiting.job)) return 0;
+    if (!waiting.job || !order_.has_rivals(*waiting.job)) return 0;
     const auto& job = *waiting.job;
     double gpus = 0;
     for (const auto& group : job.task_groups()) gpus = std::max(gpus, gpus_needed(state, job, group));
     if (gpus == 0) return 0;
-    const Rank own = rank_of(waiting);
-    const auto ties = [&](const Rank& other) {
-        return other.negated_priority == own.negated_priority &&
-               other.negated_age_level == own.negated_age_level && other.share == own.share;
-    };
+    const QueueRank own = order_.rank_of(waiting);
     auto freed = freed_.nodes(state);
-    for (auto it = queue_.upper_bound(own); it != queue_.end() && ties(it->first); ++it) {
+    for (auto it = queue_.upper_bound(own); it != queue_.end() && own.is_peer_of(it->first); ++it) {
         const auto& other = it->second;
         const bool is_teammate = other.job && other.job->namespace_() == job.namespace_() &&
                                  other.job->submitter() != job.submitter();
@@ -453,7 +387,7 @@ EvalPtr BatchQueue::scan(const State& state) {
     };
     for (auto& [rank, waiting] : queue_) {
         const int lane_limit = waiting.age_level > 0 ? kAgedLaneReservationsMax : kLaneReservationsMax;
-        const bool entitled = fair_share_ && waiting.job && !waiting.exceeds_quota &&
+        const bool entitled = order_.is_fair_share() && waiting.job && !waiting.exceeds_quota &&
                               in_lane[waiting.lane] < lane_limit && std::ssize(ahead) < kReservationsMax;
         if (waiting.forecast && !entitled) {
             replace_forecast(waiting, nullptr);
@@ -505,9 +439,8 @@ std::vector<EvalPtr> BatchQueue::next(const State& state, int64_t now) {
     now_ = now;
     const bool review = outdated_.empty() && std::abs(now - reviewed_at_) >= kReviewIntervalNs;
     if (review) {
-        people_.clear();  // some may no longer wait
-        for (const auto& [rank, waiting] : queue_)
-            if (waiting.job) people_.add(*waiting.job);
+        order_.forget_people();  // some may no longer wait
+        for (const auto& [rank, waiting] : queue_) order_.add(waiting, waiting.job.get());
         needs_scan_ = needs_scan_ || next_claimant(state);
     }
     if (queue_.empty()) {
@@ -557,22 +490,22 @@ size_t BatchQueue::count(const std::function<bool(const model::Evaluation&)>& wh
         std::ranges::count_if(queue_, [&](const auto& entry) { return which(*entry.second.eval); }));
 }
 
-std::vector<BatchQueue::Entry> BatchQueue::entries(const State& state, const EvalPtr& planned) const {
+std::vector<QueueEntry> BatchQueue::entries(const State& state, const EvalPtr& planned) const {
     const std::lock_guard lock(mutex_);
-    std::vector<Entry> out;
+    std::vector<QueueEntry> out;
     for (const auto& [rank, waiting] : queue_) out.push_back(waiting);
-    const auto insert = [&](const Entry& entry) {
-        std::erase_if(out, [&](const Entry& other) {
+    const auto insert = [&](const QueueEntry& entry) {
+        std::erase_if(out, [&](const QueueEntry& other) {
             return other.eval->job_id() == entry.eval->job_id() &&
                    other.eval->namespace_() == entry.eval->namespace_();
         });
-        const auto precedes = [&, rank = rank_of(entry)](const Entry& other) {
-            return rank_of(other) < rank;
+        const auto precedes = [&, rank = order_.rank_of(entry)](const QueueEntry& other) {
+            return order_.rank_of(other) < rank;
         };
         out.insert(std::ranges::partition_point(out, precedes), entry);
     };
     if (current_) insert(current_->waiting);
-    if (planned) insert(entry_for(planned, state));
+    if (planned) insert(order_.entry_for(planned, state, now_));
     return out;
 }
 
@@ -581,20 +514,20 @@ void BatchQueue::set_queue_position(model::Evaluation& eval,
     if (eval.status() != model::kEvalStatusBlocked || eval.triggered_by() == model::kTriggerMaxPlans) return;
     const JobId id = queued_job_id(eval);
     const std::lock_guard lock(mutex_);
-    const Entry unknown{.eval = std::make_shared<model::Evaluation>(eval),
-                        .submitted = eval.job_modify_index(),
-                        .priority = eval.priority()};
-    const Entry* own = find(id);
+    const QueueEntry unknown{.eval = std::make_shared<model::Evaluation>(eval),
+                             .submitted = eval.job_modify_index(),
+                             .priority = eval.priority()};
+    const QueueEntry* own = find(id);
     if (own ? own->never_fits() : eval.type() != model::kJobTypeBatch) return;
-    const Rank rank = rank_of(own ? *own : unknown);
+    const QueueRank rank = order_.rank_of(own ? *own : unknown);
     int64_t place = 1, length = 1;
-    const auto count_in = [&](const Rank& other, const Entry& entry) {
+    const auto count_in = [&](const QueueRank& other, const QueueEntry& entry) {
         if (other.job == id || entry.never_fits() || !counts(other.job.first)) return;
         place += other < rank;
         ++length;
     };
     for (const auto& [other, waiting] : queue_) count_in(other, waiting);
-    if (current_) count_in(rank_of(current_->waiting), current_->waiting);
+    if (current_) count_in(order_.rank_of(current_->waiting), current_->waiting);
     eval.set_queue_place(place);
     eval.set_queue_length(length);
 }

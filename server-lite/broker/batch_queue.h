@@ -15,8 +15,8 @@
 
 #include "base/clock.h"
 #include "server-lite/broker/covered_jobs.h"
-#include "server-lite/broker/fair_share.h"
 #include "server-lite/broker/freed_capacity.h"
+#include "server-lite/broker/queue_order.h"
 
 namespace drover::server {
 
@@ -67,35 +67,11 @@ class BatchQueue {
     // which `counts` returns true are counted.
     void set_queue_position(model::Evaluation& eval, const std::function<bool(const std::string&)>& counts);
 
-    struct Entry {
-        EvalPtr eval;
-        uint64_t submitted = 0;      // the log index of the job's current version
-        int64_t since = 0;           // when the job became eligible, or last had an allocation placed
-        int age_level = 0;           // see fair_share.h
-        bool exceeds_quota = false;  // even if nothing else used it
-        std::shared_ptr<const model::Forecast> forecast = nullptr;
-        int64_t priority = 0;  // in the queue; see queue_priority()
-        int person_rank = 0;   // see PersonRanks
-
-        bool reserves() const { return forecast && forecast->outcome() == model::Forecast::FITS; }
-        bool never_fits() const {
-            return exceeds_quota || (forecast && forecast->outcome() == model::Forecast::NEVER_FITS);
-        }
-    };
     // Returns the queue in order. With `planned`, shows it as if that evaluation were blocked too.
-    std::vector<Entry> entries(const State& state, const EvalPtr& planned = nullptr) const;
+    std::vector<QueueEntry> entries(const State& state, const EvalPtr& planned = nullptr) const;
 
  private:
-    struct Rank {
-        int64_t negated_priority;
-        int negated_age_level;
-        int share;
-        int person;
-        uint64_t submitted;
-        JobId job;
-        auto operator<=>(const Rank&) const = default;
-    };
-    struct Waiting : Entry {
+    struct Waiting : QueueEntry {
         JobPtr job;
         uint64_t checked = 0;  // the job does not fit into the capacity freed up to this epoch
         // The resources that each unplaced task group needs. If empty, any freed capacity may help.
@@ -121,8 +97,6 @@ class BatchQueue {
         std::shared_ptr<const model::Forecast> forecast = nullptr;
     };
 
-    Entry entry_for(EvalPtr eval, const State& state) const;
-    Rank rank_of(const Entry& entry) const;
     Waiting* find(const JobId& job);
     void drop(const JobId& job);
     model::QueueContext reservations_before(const model::Evaluation& eval, const State& state);
@@ -145,18 +119,16 @@ class BatchQueue {
     EvalPtr refresh(const State& state);
 
     mutable std::mutex mutex_;
-    std::map<Rank, Waiting> queue_;
-    std::map<JobId, Rank> ranks_;
+    std::map<QueueRank, Waiting> queue_;
+    std::map<JobId, QueueRank> ranks_;
     std::map<JobId, Attempt> attempts_;
     std::set<JobId> reserving_;
     std::vector<JobId> outdated_;  // jobs whose forecasts are due for renewal; the last is next
     std::map<std::tuple<std::string, std::string, std::string>, size_t> lanes_;
-    ShareRanks shares_;
-    PersonRanks people_;
+    QueueOrder order_;
     CoveredJobs covered_;
     int failed_claims_ = 0;  // since a job last had its turn by rank
-    bool fair_share_ = true;
-    int64_t now_ = 0, next_ageing_ = INT64_MAX, reviewed_at_ = 0;
+    int64_t now_ = 0, reviewed_at_ = 0;
     FreedCapacity freed_;
     uint64_t index_ = 0;  // the log index at which capacity was last freed
     bool needs_scan_ = false;

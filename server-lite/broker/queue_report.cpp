@@ -34,7 +34,7 @@ class QueueReport {
     QueueReport(const StatePtr& state, const QueueFilter& filter, int64_t now)
         : state_(state), filter_(filter), now_(now), forecasts_left_(forecasts_per_report(*state)) {}
 
-    cluster::QueueStatus run(const std::vector<BatchQueue::Entry>& entries) {
+    cluster::QueueStatus run(const std::vector<QueueEntry>& entries) {
         out_.set_order(uses_fair_share(*state_) ? "fair-share" : "fifo");
         // Jobs behind the last listed one need no forecast.
         auto to_list = std::ranges::count_if(entries, [&](const auto& entry) {
@@ -75,7 +75,7 @@ class QueueReport {
             row.set_gpus(row.gpus() + static_cast<double>(allocations) * gpus_needed(*state_, job, *group));
     }
 
-    model::Forecast forecast_for(const model::Job& job, const BatchQueue::Entry& entry) {
+    model::Forecast forecast_for(const model::Job& job, const QueueEntry& entry) {
         if (entry.forecast) return *entry.forecast;
         const bool requested = !filter_.job_id.empty() && lists(job.namespace_(), job.id());
         if (!requested) {
@@ -87,7 +87,7 @@ class QueueReport {
                              *entry.eval);
     }
 
-    void add_blocked(const model::Job& job, const BatchQueue::Entry& entry) {
+    void add_blocked(const model::Job& job, const QueueEntry& entry) {
         const auto forecast = forecast_for(job, entry);
         const auto reason = queue_blocker(*entry.eval, forecast);
         auto row = queued_job(job, reason.kind, reason.description);
@@ -196,7 +196,7 @@ class QueueReport {
 
 }  // namespace
 
-cluster::QueueStatus report_queue(const StatePtr& state, const std::vector<BatchQueue::Entry>& entries,
+cluster::QueueStatus report_queue(const StatePtr& state, const std::vector<QueueEntry>& entries,
                                   const QueueFilter& filter, int64_t now) {
     return QueueReport(state, filter, now).run(entries);
 }

@@ -13,7 +13,7 @@ struct QueueFilter {
     std::string job_id = {};                           // the job to list; all if empty
 };
 
-cluster::QueueStatus report_queue(const StatePtr& state, const std::vector<BatchQueue::Entry>& entries,
+cluster::QueueStatus report_queue(const StatePtr& state, const std::vector<QueueEntry>& entries,
                                   const QueueFilter& filter, int64_t now);
 
 }  // namespace drover::server
