@@ -38,17 +38,56 @@ std::string_view charged_job(const AllocRecord& record) {
                                                           : record.brief.job_id;
 }
 
-std::shared_ptr<cmd::UsageAccount> settled_copy(const State& state, const std::string& ns,
-                                                const std::string& job, int64_t now) {
+std::string_view charged_user(const AllocRecord& record) {
+    return record.job ? std::string_view(record.job->submitter()) : std::string_view();
+}
+
+void add_rate(UsageRate& to, const UsageRate& rate, int sign) {
+    to.milligpus += sign * rate.milligpus;
+    to.millicores += sign * rate.millicores;
+}
+
+void change_rate(cmd::UsageAccount& account, const UsageRate& change) {
+    account.set_milligpus(account.milligpus() + change.milligpus);
+    account.set_millicores(account.millicores() + change.millicores);
+}
+
+// Without a job or a user, returns the namespace's total.
+std::shared_ptr<cmd::UsageAccount> settled_copy(const State& state, int64_t now, const std::string& ns,
+                                                const std::string& job = "", const std::string& user = "") {
     auto account = std::make_shared<cmd::UsageAccount>();
-    if (const auto stored = state.usage_accounts.get(job_key(ns, job))) *account = *stored;
     account->set_namespace_(ns);
     account->set_job_id(job);
+    account->set_user(user);
+    if (const auto stored = state.usage_accounts.get(UsageAccounts::key(*account))) *account = *stored;
     if (has(state, Feature::UsageRewind))
         settle_reversibly(*account, now);
     else
         settle_account(*account, now);
     return account;
+}
+
+// Removes the longest-idle user if the namespace has too many.
+void limit_user_accounts(StateWriter& writer, const std::string& ns) {
+    size_t count = 0;
+    RowPtr<UsageAccounts> oldest;
+    writer.state().usage_accounts.scan_prefix(UsageAccounts::users_prefix(ns),
+                                              [&](std::string_view, const RowPtr<UsageAccounts>& account) {
+                                                  ++count;
+                                                  if (account->millicores() > 0) return;
+                                                  if (!oldest || account->settled_at() < oldest->settled_at())
+                                                      oldest = account;
+                                              });
+    if (count > kUserAccountsMax && oldest) writer.remove<UsageAccounts>(UsageAccounts::key(*oldest));
+}
+
+void charge_user(StateWriter& writer, const cmd::UsageAccount& total, const std::string& user,
+                 const UsageRate& change) {
+    const auto account = settled_copy(writer.state(), total.settled_at(), total.namespace_(), "", user);
+    const bool is_new = !writer.state().usage_accounts.find(UsageAccounts::key(*account));
+    change_rate(*account, change);
+    writer.put<UsageAccounts>(account);
+    if (is_new) limit_user_accounts(writer, total.namespace_());
 }
 
 void remove_longest_idle_account(StateWriter& writer, const std::string& ns) {
@@ -82,32 +121,39 @@ void Ledger::note(State& state, const AllocRecord* before, AllocRecord* after,
                 rate_on_node(parsed->allocated_resources(), node ? *node : model::Node::default_instance());
         }
         count_held_gpus(state, *after, 1);
-        if (was_charged && charged_job(*before) == charged_job(*after)) return;
-        add(*after, 1);
+        if (was_charged && charged_job(*before) == charged_job(*after)) {
+            // An update in place can change the submitter.
+            if (!has(state, Feature::UserAccounts) || charged_user(*before) == charged_user(*after)) return;
+        }
+        add(state, *after, 1);
     }
-    if (was_charged) add(*before, -1);
+    if (was_charged) add(state, *before, -1);
 }
 
-void Ledger::add(const AllocRecord& record, int sign) {
-    auto& change = changes_[std::string(record.brief.ns)][std::string(charged_job(record))];
-    change.milligpus += sign * record.rate.milligpus;
-    change.millicores += sign * record.rate.millicores;
+void Ledger::add(const State& state, const AllocRecord& record, int sign) {
+    add_rate(changes_[std::string(record.brief.ns)].jobs[std::string(charged_job(record))], record.rate,
+             sign);
+    if (has(state, Feature::UserAccounts)) add_to_user(record, sign);
+}
+
+void Ledger::add_to_user(const AllocRecord& record, int sign) {
+    if (const auto user = charged_user(record); !user.empty())
+        add_rate(changes_[std::string(record.brief.ns)].users[std::string(user)], record.rate, sign);
 }
 
 void Ledger::commit(StateWriter& writer) {
     const auto& state = writer.state();
     bool prune = false;
-    for (const auto& [ns, jobs] : changes_) {
-        const auto total = settled_copy(state, ns, "", writer.time() / kSecond);
+    for (const auto& [ns, changes] : changes_) {
+        // The other accounts use the total's time, which never goes back, so that they add up to the total.
+        const auto total = settled_copy(state, writer.time() / kSecond, ns);
+        for (const auto& [user, change] : changes.users) charge_user(writer, *total, user, change);
         int64_t idle = total->idle_jobs();
-        for (const auto& [job, change] : jobs) {
-            // Use the total's time, which never goes back, so that the jobs add up to the total.
-            const auto account = settled_copy(state, ns, job, total->settled_at());
+        for (const auto& [job, change] : changes.jobs) {
+            const auto account = settled_copy(state, total->settled_at(), ns, job);
             if (account->millicores() == 0 && state.usage_accounts.find(job_key(ns, job))) --idle;
-            for (auto* each : {account.get(), total.get()}) {
-                each->set_milligpus(each->milligpus() + change.milligpus);
-                each->set_millicores(each->millicores() + change.millicores);
-            }
+            change_rate(*account, change);
+            change_rate(*total, change);
             if (account->millicores() == 0) ++idle;
             writer.put<UsageAccounts>(account);
         }
@@ -123,8 +169,13 @@ void Ledger::commit(StateWriter& writer) {
 void start_accounting(StateWriter& writer) {
     auto& state = writer.state();
     if (!has(state, Feature::Accounting)) return;
+    // A charged allocation keeps its user's account, so without such accounts none is charged to a user yet.
+    const bool starts_users =
+        has(state, Feature::UserAccounts) &&
+        state.usage_accounts.in(UsageAccounts::ByActivity, UsageAccounts::kUsers).empty();
     Ledger ledger;
     Rows<Allocs>(state.allocs).each([&](std::string_view, const AllocPtr& record) {
+        if (starts_users && record->rate.millicores > 0) ledger.add_to_user(*record, 1);
         if (!holds_resources(*record) || record->rate.millicores > 0) return;
         const auto charged =
             std::make_shared<AllocRecord>(record->alloc.bytes(), record->job, record->handed_over);
@@ -163,7 +214,7 @@ void prune_accounts(StateWriter& writer) {
     for (size_t i = 0; i < deleted.size(); ++i) {
         const bool keep_total = i < kDeletedNamespaceAccountsMax;
         accounts.scan_prefix(UsageAccounts::key(*deleted[i]), [&](std::string_view key, const auto& account) {
-            if (!keep_total || !account->job_id().empty()) writer.remove<UsageAccounts>(key);
+            if (!keep_total || account != deleted[i]) writer.remove<UsageAccounts>(key);
         });
         if (!keep_total || deleted[i]->idle_jobs() == 0) continue;
         const auto total = std::make_shared<cmd::UsageAccount>(*deleted[i]);

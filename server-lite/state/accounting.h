@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Resource accounting: the GPU and CPU time allocated to each namespace and job. An account stores what is
-// allocated now and its usage up to the last change, so running allocations need no periodic writes.
+// Resource accounting: the GPU and CPU time allocated to each namespace, job and user. An account stores what
+// is allocated now and its usage up to the last change, so running allocations need no periodic writes.
 // fsm/ledger.h updates the accounts from feature level 2 on. Pure: callers pass the time.
 #pragma once
 #include <cstdint>

@@ -69,6 +69,7 @@ enum class Feature : uint8_t {
     CapacityWait = 5,  // a further replica of a proven version restarts the progress deadline
     NodeFaults = 5,    // allocations record that their failure was the fault of their node
     GangWarnings = 5,  // members record the default preferences that their gang does not meet
+    UserAccounts = 5,  // usage accounts for each submitter
 };
 
 constexpr uint32_t level_of(Feature feature) {

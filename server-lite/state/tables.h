@@ -346,14 +346,19 @@ struct AdmissionPolicies : TableOf<model::AdmissionPolicy, TableId::AdmissionPol
     static std::string key(const Row& policy) { return policy.name(); }
 };
 
-// Resource usage by namespace and job; see accounting.h. A namespace's total sorts before its jobs.
+// Resource usage by namespace, job and user; see accounting.h. A namespace's total sorts first, and then its
+// users, because no job ID begins with a NUL byte.
 struct UsageAccounts : TableOf<cmd::UsageAccount, TableId::UsageAccounts> {
-    static std::string key(const Row& account) { return job_key(account.namespace_(), account.job_id()); }
-    // Idle jobs sort by namespace and last use. Other accounts have one of the two values below.
+    static std::string key(const Row& account) {
+        return account.user().empty() ? job_key(account.namespace_(), account.job_id())
+                                      : users_prefix(account.namespace_()) + account.user();
+    }
+    static std::string users_prefix(std::string_view ns) { return pair_key(job_key(ns, ""), ""); }
+    // Idle jobs sort by namespace and last use. Other accounts have one of the values below.
     enum Group : size_t { ByActivity };
-    static constexpr std::string_view kTotals = "total", kActiveJobs = "active";
+    static constexpr std::string_view kTotals = "total", kUsers = "user", kActiveJobs = "active";
     static std::array<std::string, 1> groups(const Row& account) {
-        if (account.job_id().empty()) return {std::string(kTotals)};
+        if (account.job_id().empty()) return {std::string(account.user().empty() ? kTotals : kUsers)};
         if (account.millicores() > 0) return {std::string(kActiveJobs)};
         return {ordered_key(account.namespace_(), static_cast<uint64_t>(account.settled_at()))};
     }

@@ -121,9 +121,10 @@ class TablesTest : public ::testing::Test {
                 milligpus += record->rate.milligpus;
                 millicores += record->rate.millicores;
             });
-            state.usage_accounts.scan_prefix(
-                UsageAccounts::key(*total),
-                [&](std::string_view, const auto& job) { idle += job != total && job->millicores() == 0; });
+            state.usage_accounts.scan_prefix(UsageAccounts::key(*total),
+                                             [&](std::string_view, const auto& job) {
+                                                 idle += !job->job_id().empty() && job->millicores() == 0;
+                                             });
             EXPECT_EQ(total->milligpus(), milligpus);
             EXPECT_EQ(total->millicores(), millicores);
             EXPECT_EQ(total->idle_jobs(), idle);

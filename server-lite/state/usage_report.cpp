@@ -80,6 +80,7 @@ void add_report_rows(const cmd::UsageAccount& account, const PeriodUsage& usage,
             row = out.add_rows();
             row->set_namespace_(account.namespace_());
             row->set_job_id(account.job_id());
+            row->set_user(account.user());
             row->set_start(range.totals ? out.start() : range.start_ns(number));
             row->set_end(range.totals ? out.end() : range.start_ns(number + 1));
         }
@@ -95,24 +96,26 @@ int64_t deduct_usage(int64_t& from, int64_t amount) {
     return amount - taken;
 }
 
-// Adds rows for each job, and then for the part of the namespace's total that no job's account has.
-void add_job_report_rows(const State& state, const cmd::UsageAccount& total, const ReportRange& range,
-                         cluster::UsageReport& out) {
+// Adds rows for each account that has a value in `subject`, its job or its user, and then for the part of the
+// namespace's total that none of them has.
+void add_itemized_rows(const State& state, const cmd::UsageAccount& total,
+                       const std::string& (cmd::UsageAccount::*subject)() const, const ReportRange& range,
+                       cluster::UsageReport& out) {
     auto rest = usage_in_range(total, range);
-    // After rewind_account(), a job and the total can have the same usage in different periods.
+    // After rewind_account(), an account and the total can have the same usage in different periods.
     int64_t gpu_elsewhere = 0, cpu_elsewhere = 0;
-    state.usage_accounts.scan_prefix(UsageAccounts::key(total),
-                                     [&](std::string_view, const RowPtr<UsageAccounts>& job) {
-                                         if (job->job_id().empty()) return true;
-                                         const auto usage = usage_in_range(*job, range);
-                                         add_report_rows(*job, usage, range, out);
-                                         for (const auto& [number, amounts] : usage) {
-                                             auto& [gpu, cpu] = rest[number];
-                                             gpu_elsewhere += deduct_usage(gpu, amounts.first);
-                                             cpu_elsewhere += deduct_usage(cpu, amounts.second);
-                                         }
-                                         return out.rows_size() <= kUsageReportRowsMax;
-                                     });
+    const auto add = [&](std::string_view, const RowPtr<UsageAccounts>& account) {
+        if (((*account).*subject)().empty()) return true;
+        const auto usage = usage_in_range(*account, range);
+        add_report_rows(*account, usage, range, out);
+        for (const auto& [number, amounts] : usage) {
+            auto& [gpu, cpu] = rest[number];
+            gpu_elsewhere += deduct_usage(gpu, amounts.first);
+            cpu_elsewhere += deduct_usage(cpu, amounts.second);
+        }
+        return out.rows_size() <= kUsageReportRowsMax;
+    };
+    state.usage_accounts.scan_prefix(UsageAccounts::key(total), add);
     for (auto period = rest.rbegin(); period != rest.rend(); ++period) {
         gpu_elsewhere = deduct_usage(period->second.first, gpu_elsewhere);
         cpu_elsewhere = deduct_usage(period->second.second, cpu_elsewhere);
@@ -124,6 +127,9 @@ void add_job_report_rows(const State& state, const cmd::UsageAccount& total, con
 
 Status report_usage(const State& state, const cluster::UsageReportRequest& request, int64_t now_ns,
                     const std::function<bool(std::string_view)>& includes, cluster::UsageReport& out) {
+    if (request.by_user() && !request.job_id().empty())
+        return Error(Code::InvalidArgument,
+                     "a report by user covers all jobs: remove the job, or group by job");
     DROVER_TRY(auto range, report_range(request, now_ns / kSecond));
     out.set_start(range.start_ns(range.first));
     out.set_end(range.start_ns(range.last + 1));
@@ -132,8 +138,10 @@ Status report_usage(const State& state, const cluster::UsageReportRequest& reque
         range.now = now_ns / kSecond;
         // This server's clock may be a little behind.
         if (!is_far_ahead(*total, range.now)) range.now = std::max(range.now, total->settled_at());
-        if (request.by_job() && request.job_id().empty())
-            add_job_report_rows(state, *total, range, out);
+        if (request.by_user())
+            add_itemized_rows(state, *total, &cmd::UsageAccount::user, range, out);
+        else if (request.by_job() && request.job_id().empty())
+            add_itemized_rows(state, *total, &cmd::UsageAccount::job_id, range, out);
         else if (const auto account =
                      state.usage_accounts.get(job_key(total->namespace_(), request.job_id())))
             add_report_rows(*account, usage_in_range(*account, range), range, out);

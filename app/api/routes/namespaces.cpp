@@ -114,9 +114,10 @@ Status read_report_options(const ExchangePtr& exchange, cluster::UsageReportRequ
         return valid_utf8(std::string(exchange->request.param_or(name, "")));
     };
     const auto by = option("by");
-    if (!by.empty() && by != "namespace" && by != "job")
-        return make_error(Code::InvalidArgument, "cannot group by {:?}: expected namespace or job", by);
+    if (!by.empty() && by != "namespace" && by != "job" && by != "user")
+        return make_error(Code::InvalidArgument, "cannot group by {:?}: expected namespace, job or user", by);
     request.set_by_job(by == "job");
+    request.set_by_user(by == "user");
     request.set_job_id(option("job"));
     request.set_period(option("period"));
     if (const auto text = option("start"); !text.empty()) {

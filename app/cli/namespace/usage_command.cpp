@@ -11,11 +11,13 @@ namespace drover::cli {
 namespace {
 
 void print_usage_csv(Invocation& in, const cluster::UsageReport& report) {
-    in.io.data_line("namespace,job,start,end,gpu_hours,cpu_hours");
+    const bool by_user = in.text("by") == "user";
+    in.io.data_line(fmt::format("namespace,{},start,end,gpu_hours,cpu_hours", by_user ? "user" : "job"));
     for (const auto& row : report.rows())
         in.io.data_line(fmt::format("{},{},{},{},{:.6f},{:.6f}", csv_field(row.namespace_()),
-                                    csv_field(row.job_id()), format_rfc3339(row.start()),
-                                    format_rfc3339(row.end()), row.gpu_hours(), row.cpu_hours()));
+                                    csv_field(by_user ? row.user() : row.job_id()),
+                                    format_rfc3339(row.start()), format_rfc3339(row.end()), row.gpu_hours(),
+                                    row.cpu_hours()));
 }
 
 void print_usage_table(Invocation& in, const cluster::UsageReport& report) {
@@ -24,15 +26,20 @@ void print_usage_table(Invocation& in, const cluster::UsageReport& report) {
     if (report.rows().empty()) return;
     const auto period = in.text("period");
     const char* layout = period == "hour" ? "%Y-%m-%d %H:00" : period == "day" ? "%Y-%m-%d" : "%Y-%m";
-    const bool by_job = in.text("by") == "job" || !in.text("job").empty();
-    std::vector<Row> rows = {{"Namespace", "Job", "Period (UTC)", "GPU Hours", "CPU Hours"}};
+    const bool by_user = in.text("by") == "user";
+    const bool is_itemized = by_user || in.text("by") == "job" || !in.text("job").empty();
+    const auto subject = [&](const cluster::UsageReportRow& row) {
+        if (by_user) return row.user().empty() ? "(unknown)" : row.user();
+        return row.job_id().empty() ? "(older jobs)" : row.job_id();
+    };
+    std::vector<Row> rows = {
+        {"Namespace", by_user ? "User" : "Job", "Period (UTC)", "GPU Hours", "CPU Hours"}};
     for (const auto& row : report.rows())
-        rows.push_back({row.namespace_(), row.job_id().empty() ? "(older jobs)" : row.job_id(),
-                        format_utc(row.start(), layout), fmt::format("{:.2f}", row.gpu_hours()),
-                        fmt::format("{:.2f}", row.cpu_hours())});
+        rows.push_back({row.namespace_(), subject(row), format_utc(row.start(), layout),
+                        fmt::format("{:.2f}", row.gpu_hours()), fmt::format("{:.2f}", row.cpu_hours())});
     for (auto& row : rows) {
         if (period.empty()) row.erase(row.begin() + 2);
-        if (!by_job) row.erase(row.begin() + 1);
+        if (!is_itemized) row.erase(row.begin() + 1);
     }
     in.io.line("\n" + table(rows));
 }
@@ -59,13 +66,13 @@ int show_usage_report(Invocation& in) {
 std::vector<Command> usage_commands() {
     return {
         {.name = "usage",
-         .synopsis = "Reports GPU and CPU hours by namespace, job and period",
+         .synopsis = "Reports GPU and CPU hours by namespace, job, user and period",
          .usage = "[options]",
          .description =
              "Counts allocated resources, including those of running and garbage-collected jobs. Without "
              "a namespace, reports on all that the token may read. Periods are in UTC.",
          .flags =
-             {{"by", kText, "Group by \"namespace\" or \"job\".", "namespace"},
+             {{"by", kText, "Group by \"namespace\", \"job\" or \"user\".", "namespace"},
               {"job", kText, "Report only the job with this ID."},
               {"period", kText, "Show a row per \"hour\", \"day\" or \"month\". Default: totals."},
               {"start", kText,
