@@ -63,6 +63,7 @@ class LedgerTest : public ::testing::Test {
         const auto job = std::make_shared<model::Job>();
         if (const auto slash = id.find('/'); slash != std::string::npos)
             job->set_parent_id(id.substr(0, slash));
+        job->set_submitter(submitter_);
         write([&](StateWriter& writer) { writer.put_alloc(alloc, job); });
     }
     void finish(const std::string& id) {
@@ -70,7 +71,7 @@ class LedgerTest : public ::testing::Test {
         alloc.set_client_status("complete");
         write([&](StateWriter& writer) { writer.put_alloc(alloc, state_.alloc(id)->job); });
     }
-    // Returns "JOB:GPU_HOURS/CPU_HOURS " for each row, or the error.
+    // Returns "JOB_OR_USER:GPU_HOURS/CPU_HOURS " for each row, or the error.
     std::string report(const std::string& period = "") {
         request_.set_period(period);
         cluster::UsageReport out;
@@ -79,13 +80,14 @@ class LedgerTest : public ::testing::Test {
         if (!status) return std::string(status.error().message());
         std::string text;
         for (const auto& row : out.rows())
-            text += fmt::format("{}:{:g}/{:g} ", row.job_id(), row.gpu_hours(), row.cpu_hours());
+            text += fmt::format("{}:{:g}/{:g} ", row.job_id() + row.user(), row.gpu_hours(), row.cpu_hours());
         return text;
     }
 
     State state_;
     int64_t now_ = parse_rfc3339("2028-02-29T22:30:00Z").value();
     cluster::UsageReportRequest request_;
+    std::string submitter_;  // of the jobs that start() places
 };
 
 TEST_F(LedgerTest, SplitsRunningAndFinishedAllocationsIntoPeriods) {
@@ -123,6 +125,45 @@ TEST_F(LedgerTest, StartsChargingRunningAllocationsAtTheUpgrade) {
     upgrade();
     now_ += kHour;
     EXPECT_EQ(report(), ":1/2 ");
+}
+
+TEST_F(LedgerTest, ChargesUsersFromTheirFeatureLevelOn) {
+    submitter_ = "alice";
+    start("a");
+    start("updated");
+    now_ += kHour;
+    upgrade(level_of(Feature::UserAccounts));
+    upgrade(level_of(Feature::UserAccounts));
+    now_ += kHour;
+    finish("a");
+    submitter_ = "bob";
+    start("updated");
+    submitter_ = "";
+    start("anonymous", 0.5);
+    now_ += kHour;
+    request_.set_by_user(true);
+    EXPECT_EQ(report(), "alice:2/4 bob:1/2 :2.5/6 ");
+    request_.set_by_user(false);
+    EXPECT_EQ(report(), ":5.5/12 ");
+    request_.set_by_job(true);
+    EXPECT_EQ(report(), "a:2/4 anonymous:0.5/2 updated:3/6 ");
+}
+
+TEST_F(LedgerTest, KeepsTheMostRecentUsersAndAllThatHoldResources) {
+    upgrade(level_of(Feature::UserAccounts));
+    for (const auto* name : {"running", "oldest"}) start(submitter_ = name);
+    now_ += kHour;
+    finish("oldest");
+    now_ += kHour;
+    for (size_t i = 1; i < kUserAccountsMax; ++i) {
+        start(submitter_ = std::to_string(i));
+        finish(submitter_);
+    }
+    request_.set_by_user(true);
+    EXPECT_EQ(report(), "running:2/4 :1/2 ");
+    state_.namespaces.remove("team");
+    finish("running");
+    EXPECT_EQ(state_.usage_accounts.size(), 1U);
 }
 
 TEST_F(LedgerTest, ChargesNothingTwiceWhenTheClockGoesBack) {

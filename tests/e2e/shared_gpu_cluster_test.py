@@ -153,6 +153,7 @@ class SharedGpuCluster(unittest.TestCase):
         self.assertRegex(self.next_step(), r"speech +finetune-.*\nspeech +short-.*\nvision +pretrain-")
         rows = csv.DictReader(Path(self.server.dir, "speech.csv").read_text().splitlines())
         self.assertEqual(round(sum(float(row["gpu_hours"]) for row in rows) * 3600), sum(used.values()))
+        self.assertRegex(self.shell("bob usage -by user"), r"Namespace +User .*\nspeech +bob +[.0-9]+ +[.0-9]+\n$")
         token = Path(self.server.dir, "bob.token").read_text().strip()
         self.assertEqual(self.server.status("GET", "/v1/usage?namespace=vision", token=token), 403)
         self.shell("mkdir vision; drover namespace apply -fair-share-weight 2 vision")
@@ -167,7 +168,8 @@ class SharedGpuCluster(unittest.TestCase):
 
     def check_bad_input(self) -> None:
         for command, message in {"usage -period week": "expected hour, day or month",
-                                 "usage -by team": "expected namespace or job",
+                                 "usage -by team": "expected namespace, job or user",
+                                 "usage -by user -job x": "covers all jobs",
                                  "usage -start yesterday": "expected YYYY-MM-DD",
                                  "usage -period hour -start 2020-01-01": "kept for 192 hours",
                                  "usage -csv -json": "cannot be combined",

@@ -4,6 +4,7 @@
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/runs/run_results.h"
 #include "server-lite/runs/runs.h"
+#include "server-lite/state/feature_level.h"
 #include "tests/sim/generated/cluster.h"
 
 namespace drover::server::sim::generated {
@@ -127,7 +128,23 @@ void settle(Cluster& cluster, User& user, const std::string& invariant) {
     cluster.ledger.check(invariant, calm > 0, unsettled(cluster));
 }
 
+// Each user is charged for exactly the allocations that they submitted and that hold resources.
+void check_user_accounts(Cluster& cluster) {
+    const auto state = cluster.state();
+    if (!has(*state, Feature::UserAccounts)) return;
+    std::map<std::pair<std::string, std::string>, int64_t> uncharged;  // by namespace and user
+    state->allocs.each([&](std::string_view, const AllocPtr& record) {
+        if (record->job && !record->job->submitter().empty())
+            uncharged[{std::string(record->brief.ns), record->job->submitter()}] += record->rate.millicores;
+    });
+    for (const auto& account : state->usage_accounts.in(UsageAccounts::ByActivity, UsageAccounts::kUsers))
+        uncharged[{account->namespace_(), account->user()}] -= account->millicores();
+    for (const auto& [user, millicores] : uncharged)
+        cluster.ledger.check("counts match", millicores == 0, "the usage of " + user.second);
+}
+
 void check_counts(Cluster& cluster) {
+    check_user_accounts(cluster);
     const auto state = cluster.state();
     std::map<std::string, int64_t> running;  // by job
     std::map<std::string, int64_t> total;    // by namespace
