@@ -47,12 +47,13 @@ TABLES: dict[str, Callable[[Options], Table]] = {
     "slurm": slurm_cost.commands,
     "packing": trace_results.packing,
     "waits": trace_results.waits,
+    "guarantees": trace_results.guarantees,
     "readme": readme_summary.summary,
 }
 # The programs in tests/bench/ that a table needs. They are built first, so that no compiler runs during a measurement.
 PROGRAMS = {"logs": ["log_writer"], "plugins": ["plugin_numbers"], "scale": ["cluster_clients", "server_bench"],
             "scheduler": ["drover-bench-scheduler"]}
-TRACE_TABLES = ("packing", "waits")
+TRACE_TABLES = ("packing", "waits", "guarantees")
 PAGES = (ROOT / "README.md", ROOT / "docs" / "reference" / "performance.md")
 RESULTS = Path(BUILD).resolve() / "bench-results"
 TIMEOUT_SECONDS = 7200
@@ -115,7 +116,7 @@ def main() -> int:
         return 0
     names = args.tables or list(TABLES)
     if not args.tables and not os.environ.get("DROVER_TRACES"):
-        print(f"Skipping {' and '.join(TRACE_TABLES)}, because DROVER_TRACES is not set.")
+        print(f"Skipping {', '.join(TRACE_TABLES)}, because DROVER_TRACES is not set.")
         names = [name for name in names if name not in TRACE_TABLES]
     targets = [program for name in names for program in PROGRAMS.get(name, [])]
     if subprocess.call(["cmake", "--build", BUILD, "--target", "drover_product", *targets]) != 0:

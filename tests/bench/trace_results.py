@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Replays public GPU cluster traces with `drover sim`. The results do not depend on the machine."""
+import csv
+import json
 import os
+import tempfile
+from collections import Counter
 from pathlib import Path
 from statistics import mean
 from typing import Any
@@ -43,3 +47,33 @@ def waits(_: Options) -> Table:
         hours = result["WaitHours"]
         yield (f"`{order}`", cell(hours["All"]), cell(hours["Gangs"]),
                number(max(hours["Teams"][team]["P95"] for team in SMALL_TEAMS)))
+
+
+def guarantee_flags(directory: Path, gpus: int, min_run_minutes: int) -> list[str]:
+    """Writes a quota for each team, which divides `gpus` by the teams' GPU time in the trace."""
+    used: Counter[str] = Counter()
+    with trace("itp-jobs").open(encoding="utf-8") as file:
+        for row in csv.DictReader(file):
+            used[row["team"]] += int(row["gpus"]) * round(float(row["duration_s"]))
+    flags = []
+    for team, seconds in used.items():
+        device = {"Name": "nvidia/gpu", "Count": gpus * seconds // used.total()}
+        limit: dict[str, Any] = {"Region": "global", "Guaranteed": {"Devices": [device]}}
+        if min_run_minutes:
+            limit["MinRunTime"] = min_run_minutes * 60 * 10**9
+        path = directory / f"{team}.json"
+        path.write_text(json.dumps({"Name": team, "Limits": [limit]}))
+        flags.append(f"-quota={path}")
+    return flags
+
+
+def guarantees(_: Options) -> Table:
+    yield "`min_run_time`", "preemptions", "GPU hours lost", "wait within guarantee: all teams / longest", "mean wait"
+    for minutes in (0, 15):
+        with tempfile.TemporaryDirectory() as directory:
+            result = simulate("-nodes", 168, "-gpus", 8, "-trace", trace("itp-jobs"),
+                              *guarantee_flags(Path(directory), 168 * 8, minutes))
+        teams = result["GuaranteeWaitHours"].values()
+        yield (f"{minutes}m" if minutes else "none", number(result["Preemptions"]), number(result["LostGPUHours"]),
+               f"{number(sum(team['Total'] for team in teams))} / {number(max(team['Longest'] for team in teams))}",
+               number(result["WaitHours"]["All"]["Mean"]))

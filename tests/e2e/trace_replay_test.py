@@ -86,6 +86,12 @@ class Replay(unittest.TestCase):
         self.assertEqual(self.longest_waits(csv, "-quota", "guarantee.hcl"), {"a": 1, "b": 0})
         result = self.trace(csv, "-quota", "guarantee.hcl")
         self.assertEqual([result[key] for key in ("Jobs", "Preemptions", "SimulatedHours")], [3, 1, 6])
+        self.assertEqual((result["LostGPUHours"], result["GuaranteeWaitHours"]), (8, {"b": {"Total": 0, "Longest": 0}}))
+        slow = (QUOTA % ("a", "guaranteed")).replace("region =", 'min_run_time = "90m"\n  region =')
+        (self.dir / "slow.hcl").write_text(slow)
+        result = self.trace(csv, "-quota", "guarantee.hcl", "-quota", "slow.hcl")
+        self.assertEqual(result["LostGPUHours"], 12)
+        self.assertEqual(result["GuaranteeWaitHours"]["b"], {"Total": 0.5, "Longest": 0.5})
         self.assertIn('quota "b" has no job in the trace',
                       self.sim(JOBS + "a,0,1,1", *TWO_NODES, "-trace", "in.csv", "-quota", "guarantee.hcl", code=1))
 

@@ -92,6 +92,7 @@ ReplayReport replay_report(const replay::Setup& setup, const replay::HistoryResu
         {"Nodes", setup.nodes.size()},          {"GPUs", setup.gpus()},         {"Jobs", jobs},
         {"NeverStarted", result.never_started}, {"TimedOut", result.timed_out}, {"SimulatedHours", hours}};
     data["Preemptions"] = result.preemptions;
+    data["LostGPUHours"] = result.lost_gpu_hours;
     data["WaitHours"] = {{"All", waits_json(result.all)}, {"Gangs", waits_json(result.gangs)}};
     std::vector<Row> rows = {{"Jobs", "Started", "Mean Wait (h)", "P95 (h)", "Max (h)"},
                              waits_row("All", result.all),
@@ -106,9 +107,17 @@ ReplayReport replay_report(const replay::Setup& setup, const replay::HistoryResu
                               {"Never Started", std::to_string(result.never_started)},
                               {"Timed Out", std::to_string(result.timed_out)},
                               {"Preemptions", std::to_string(result.preemptions)},
+                              {"Lost GPU Hours", fmt::format("{:.1f}", result.lost_gpu_hours)},
                               {"Simulated Hours", fmt::format("{:.1f}", hours)}};
-    return {key_values(totals) + "\n\n" + table(rows), dump_json_or_throw(data, {.indent = 4}),
-            charts_svg(history_charts(result, setup.gpus()))};
+    std::string text = key_values(totals) + "\n\n" + table(rows);
+    std::vector<Row> guarantees = {{"Wait Within Guarantee", "Total (h)", "Longest (h)"}};
+    for (const auto& [team, wait] : result.guarantees) {
+        data["GuaranteeWaitHours"][team] = {{"Total", wait.total}, {"Longest", wait.longest}};
+        guarantees.push_back(
+            {"Team " + team, fmt::format("{:.2f}", wait.total), fmt::format("{:.2f}", wait.longest)});
+    }
+    if (!result.guarantees.empty()) text += "\n\n" + table(guarantees);
+    return {text, dump_json_or_throw(data, {.indent = 4}), charts_svg(history_charts(result, setup.gpus()))};
 }
 
 }  // namespace drover::cli

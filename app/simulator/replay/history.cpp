@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Measures how long the jobs of a recorded history wait.
+#include <cmath>
 #include <numeric>
+#include <set>
 
 #include "simulator/replay/cluster.h"
+#include "simulator/replay/limits.h"
 
 namespace drover::server::replay {
 namespace {
@@ -18,7 +21,52 @@ WaitStats wait_stats(std::vector<double> hours) {
             hours[(count * 95 + 99) / 100 - 1], hours.back()};
 }
 
-void summarize(HistoryResult& result) {
+double as_hours(int64_t ns) {
+    return static_cast<double>(ns) / static_cast<double>(kHour);
+}
+
+// Returns the GPUs of any model that the quota guarantees.
+int64_t guaranteed_gpus(const model::QuotaSpec& quota) {
+    for (const auto& limit : quota.limits())
+        for (const auto& device : limit.guaranteed().devices())
+            if (device.name() == "gpu" || device.name() == "nvidia/gpu")
+                return static_cast<int64_t>(std::min<uint64_t>(device.count(), kNodesMax * kNodeGpusMax));
+    return 0;
+}
+
+GuaranteeWait wait_within_guarantee(const std::vector<JobRun>& runs, const std::string& team, int64_t gpus) {
+    enum Event : uint8_t { Submitted, Started, Ended };
+    std::vector<std::tuple<int64_t, Event, int64_t>> events;  // with the job's thousandths of a GPU
+    for (const auto& run : runs) {
+        if (run.team != team) continue;
+        const int64_t size = std::llround(run.gpus * kWholeGpu);
+        events.insert(events.end(), {{run.submitted_ns, Submitted, size},
+                                     {run.started_ns, Started, size},
+                                     {run.ended_ns, Ended, size}});
+    }
+    std::ranges::sort(events);
+    std::multiset<int64_t> waiting;
+    int64_t unused = gpus * kWholeGpu;
+    int64_t previous = 0;
+    double stretch = 0;
+    GuaranteeWait wait;
+    for (const auto& [time, event, size] : events) {
+        if (const double hours = as_hours(time - std::exchange(previous, time)); hours > 0) {
+            const bool is_owed = !waiting.empty() && *waiting.begin() <= unused;
+            stretch = is_owed ? stretch + hours : 0;
+            wait = {wait.total + (is_owed ? hours : 0), std::max(wait.longest, stretch)};
+        }
+        if (event == Submitted) waiting.insert(size);
+        if (event == Started) waiting.erase(waiting.find(size));
+        if (event != Submitted) unused += event == Started ? -size : size;
+    }
+    return wait;
+}
+
+void summarize(const Setup& setup, HistoryResult& result) {
+    for (const auto& quota : setup.quotas)
+        if (const int64_t gpus = guaranteed_gpus(quota); gpus > 0)
+            result.guarantees[quota.name()] = wait_within_guarantee(result.runs, quota.name(), gpus);
     std::vector<double> all, gangs;
     std::map<std::string, std::vector<double>> teams;
     for (const auto& run : result.runs) {
@@ -42,29 +90,32 @@ class HistoryReplay {
     Result<HistoryResult> run(const std::vector<JobRecord>& jobs) {
         DROVER_CHECK(cluster_.start());
         for (size_t next = 0; next < jobs.size() || !ends_.empty();) {
-            // A job that ends at the moment of a submission frees its GPUs first.
-            const bool submits =
-                next < jobs.size() && (ends_.empty() || jobs[next].submitted_ns < ends_.begin()->first);
-            const int64_t now = submits ? jobs[next].submitted_ns : ends_.begin()->first;
+            const int64_t submission = next < jobs.size() ? jobs[next].submitted_ns : INT64_MAX;
+            const int64_t end = ends_.empty() ? INT64_MAX : ends_.begin()->first;
+            const int64_t now = std::min({submission, end, reviews_.empty() ? end : *reviews_.begin()});
             if (now > kHistoryYearsMax * 365 * 24 * kHour)
                 return make_error(
                     Code::InvalidArgument,
                     "the jobs take more than {} years: add nodes, or check that times are in seconds",
                     kHistoryYearsMax);
             cluster_.set_elapsed(now);
-            if (submits) {
+            reviews_.erase(now);
+            // A job that ends at the moment of a submission frees its GPUs first.
+            if (now == end) {
+                DROVER_CHECK(finish(ends_.extract(ends_.begin()).mapped()));
+                result_.length_ns = now;
+            } else if (now == submission) {
                 DROVER_CHECK(submit(jobs[next], std::to_string(next)));
                 ++next;
             } else {
-                DROVER_CHECK(finish(ends_.extract(ends_.begin()).mapped()));
-                result_.length_ns = now;
+                DROVER_CHECK(finish({}));
             }
             for (const auto& id : cluster_.take_preempted()) record_preemption(id, now);
             for (const auto& id : cluster_.take_started()) record_start(id, now);
             setup_.progress(result_.runs.size() - result_.preemptions, jobs.size());
         }
         result_.never_started = waiting_.size();
-        summarize(result_);
+        summarize(setup_, result_);
         return std::move(result_);
     }
 
@@ -85,6 +136,11 @@ class HistoryReplay {
     int64_t member_gpus(const JobRecord& job) const { return std::min(job.gpus, node_gpus_); }
 
     int64_t gpu_milli(const JobRecord& job) const { return members(job) > 1 ? kWholeGpu : job.gpu_milli; }
+
+    int64_t min_run_time(const std::string& team) const {
+        const auto quota = std::ranges::find(setup_.quotas, team, &model::QuotaSpec::name);
+        return quota == setup_.quotas.end() || quota->limits().empty() ? 0 : quota->limits(0).min_run_time();
+    }
 
     Status submit(const JobRecord& job, const std::string& name) {
         const JobId id(job.team, name);
@@ -111,6 +167,7 @@ class HistoryReplay {
         run.ended_ns = now;
         run.preempted = true;
         ++result_.preemptions;
+        result_.lost_gpu_hours += run.gpus * as_hours(now - run.started_ns);
         waiting_[id] = {entry.mapped().job, now, run.earlier_wait_ns + run.started_ns - run.submitted_ns};
     }
 
@@ -120,6 +177,8 @@ class HistoryReplay {
         const JobRecord& job = *waited.job;
         const int64_t end = now + (times_out(job) ? job.limit_ns : job.duration_ns);
         ends_[end].push_back(id);
+        if (const int64_t least = min_run_time(job.team); least > 0 && least < end - now)
+            reviews_.insert(now + least);
         running_[id] = {&job, result_.runs.size()};
         const double gpus = static_cast<double>(members(job) * member_gpus(job) * gpu_milli(job)) / kWholeGpu;
         result_.runs.push_back(
@@ -132,13 +191,14 @@ class HistoryReplay {
     std::map<JobId, Waiting> waiting_;
     std::map<JobId, Running> running_;
     std::map<int64_t, std::vector<JobId>> ends_;  // the running jobs, by end time
+    std::set<int64_t> reviews_;                   // the times at which minimum run times end
     HistoryResult result_;
 };
 
 }  // namespace
 
 double JobRun::wait_hours() const {
-    return static_cast<double>(earlier_wait_ns + started_ns - submitted_ns) / static_cast<double>(kHour);
+    return as_hours(earlier_wait_ns + started_ns - submitted_ns);
 }
 
 Result<HistoryResult> replay_history(const Setup& setup, std::vector<JobRecord> jobs) {

@@ -52,12 +52,19 @@ struct WaitStats {
     double mean = 0, p95 = 0, max = 0;  // hours
 };
 
+// The time for which a team had a waiting job that fitted into the unused part of its guarantee, in hours.
+struct GuaranteeWait {
+    double total = 0, longest = 0;
+};
+
 struct HistoryResult {
     std::vector<JobRun> runs;  // in order of start
     size_t never_started = 0, timed_out = 0, preemptions = 0;
-    int64_t length_ns = 0;  // until the last job ended
+    int64_t length_ns = 0;      // until the last job ended
+    double lost_gpu_hours = 0;  // of preempted attempts
     WaitStats all, gangs;
     std::map<std::string, WaitStats> teams;
+    std::map<std::string, GuaranteeWait> guarantees;  // by team
 };
 
 // Submits each job at its time, in its team's namespace, and runs until all have ended. A job with more GPUs
