@@ -58,6 +58,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation http
     broker/plan_throttle_test.cpp
     broker/queue_guarantee_test.cpp
     broker/queue_quota_test.cpp
+    endpoints/health/idle_gpus_test.cpp
     fsm/fsm_test.cpp
     fsm/ledger_test.cpp
     fsm/state_writer_test.cpp

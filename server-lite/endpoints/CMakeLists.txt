@@ -9,6 +9,7 @@ drover_server_module(
     acl/login_endpoint.cpp
     common.cpp
     health/health_endpoint.cpp
+    health/idle_gpus.cpp
     health/isolation_problems.cpp
     health/job_problem_index.cpp
     health/leader_probe.cpp

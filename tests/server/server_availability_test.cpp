@@ -7,6 +7,7 @@
 #include "proto/cluster/queue.pb.h"
 #include "proto/cluster/scaling.pb.h"
 #include "server-lite/testing/server_fixture.h"
+#include "simulator/machine.h"
 
 namespace drover::server {
 namespace {
@@ -234,6 +235,35 @@ TEST_F(AvailabilityTest, OnlyWhatNoRepairChangesNeverFits) {
         EXPECT_EQ(problem.description().find("Waiting will not help"), std::string::npos);
     submit(work("huge", 12, kHour));
     EXPECT_EQ(queued("huge").reason(), "never-fits");
+}
+
+TEST_F(AvailabilityTest, HealthNamesIdleGpusOnlyWhileWorkWaitsForThem) {
+    sim::add_simulated_gpus(a_, 1);
+    register_node(a_);
+    const auto submit_with_gpu = [&](const std::string& id) {
+        auto job = work(id, 1, 0);
+        auto& gpu = *job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->add_devices();
+        gpu.set_name("gpu");
+        gpu.set_count(1);
+        return submit(job);
+    };
+    const auto idle_problems = [&] {
+        const auto health = ask<ProblemsResponse>(server_->port(), "ClusterHealth.Problems", ListRequest());
+        return std::ranges::count(health.list().problems(), "gpus-idle", &Problem::kind);
+    };
+    ASSERT_EQ(submit_with_gpu("notebook"), "a");
+    advance(kHour);
+    NodeUpdateStatusRequest heartbeat;
+    heartbeat.set_node_id(a_.id());
+    heartbeat.set_secret_id(a_.secret_id());
+    heartbeat.set_status("ready");
+    auto& sample = *heartbeat.mutable_report()->add_gpus();
+    sample.set_id("gpu-0");
+    sample.set_idle_ns(kHour);
+    ASSERT_TRUE(call_rpc<NodeHeartbeatResponse>(server_->port(), "Node.UpdateStatus", heartbeat));
+    EXPECT_EQ(idle_problems(), 0);
+    ASSERT_EQ(submit_with_gpu("trial"), "");
+    EXPECT_EQ(idle_problems(), 1);
 }
 
 TEST_F(AvailabilityTest, AnIncompleteGangWaitsForItsTimeout) {

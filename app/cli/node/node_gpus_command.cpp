@@ -25,7 +25,7 @@ struct GpuCounts {
     }
 };
 
-Result<std::map<std::string, GpuCounts>> count_gpus(api::Client& client) {
+Result<std::map<std::string, GpuCounts>> count_gpus(api::Client& client, const cluster::ProblemList& health) {
     DROVER_TRY(const auto reply, client.get("/v1/nodes", {{"resources", "true"}}));
     DROVER_TRY(const auto nodes, read_list<model::NodeListStub>(reply.body));
     // This covers the namespaces that the token cannot read, too.
@@ -34,8 +34,6 @@ Result<std::map<std::string, GpuCounts>> count_gpus(api::Client& client) {
     std::set<std::pair<std::string, std::string>> used;
     for (const auto& gpu : utilization.gpus())
         if (gpu.reserved() > 0) used.emplace(gpu.node_id(), gpu.id());
-    cluster::ProblemList health;
-    DROVER_CHECK(client.get_message("/v1/problems", health));
     std::set<std::string> closed;
     for (const auto& problem : health.problems())
         if (problem.kind() == "node-check-failing") closed.insert(problem.node_id());
@@ -52,14 +50,19 @@ Result<std::map<std::string, GpuCounts>> count_gpus(api::Client& client) {
 int node_gpus(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto models = count_gpus(*client);
+    cluster::ProblemList health;
+    if (const auto got = client->get_message("/v1/problems", health); !got)
+        return fail(in, "Error querying GPUs: {}", got.error());
+    const auto models = count_gpus(*client, health);
     if (!models) return fail(in, "Error querying GPUs: {}", models.error());
     std::vector<Row> rows = {{"Model", "Free", "Used", "Unhealthy", "Offline"}};
     for (const auto& [name, one] : *models)
         rows.push_back({name, std::to_string(one.free), std::to_string(one.used),
                         std::to_string(one.unhealthy), std::to_string(one.offline)});
     in.io.line(models->empty() ? "No GPUs" : table(rows));
-
+    for (const auto& problem : health.problems())
+        if (problem.kind() == "gpus-idle")
+            in.io.warn_line(fmt::format("Node {}: {}", problem.subject(), problem.description()));
     return kExitOk;
 }
 
@@ -69,8 +72,10 @@ std::vector<Command> node_gpus_commands() {
     return {{.name = "node gpus",
              .synopsis = "Counts the cluster's GPUs by model",
              .usage = "[options]",
-             .description = "A GPU is used if a task has any share of it. It is offline if its node is down, "
-                            "or if it is idle on a node that is ineligible or fails its check.",
+             .description =
+                 "A GPU is used if a task has any share of it. It is offline if its node is down, "
+                 "or if it is free on a node that is ineligible or fails its check. While work waits "
+                 "for GPUs, a warning names each job that has left its GPUs idle for 30 minutes.",
              .flags = {},
              .args = {0, 0},
              .run = node_gpus}};

@@ -4,6 +4,7 @@
 #include "model/status.h"
 #include "ports/metrics.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/health/idle_gpus.h"
 #include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/endpoints/health/job_problem_index.h"
 #include "server-lite/endpoints/health/plugin_versions.h"
@@ -139,6 +140,7 @@ class HealthService {
         auto of_nodes =
             nodes ? find_node_problems(*state, leader.heartbeats.reports(), now, may_read) : ProblemVector();
         if (nodes) add_silent_nodes(*state, leader.heartbeats, of_nodes);
+        if (nodes) add_wanted_idle_gpus(*state, leader, may_read, of_nodes);
         auto of_region = find_region_problems(*state, replica_.region);
         // Only a management token can set a level. Without ACLs, anyone could change it back.
         if (endpoints_.resolver().enabled() && rights.management())
@@ -159,6 +161,20 @@ class HealthService {
         cluster::ProblemList list;
         rank_problems(visible, list);
         return list;
+    }
+
+    static void add_wanted_idle_gpus(const State& state, const Leader& leader,
+                                     const std::function<bool(std::string_view)>& may_read,
+                                     ProblemVector& out) {
+        ProblemVector idle;
+        for (const auto& [id, received] : leader.heartbeats.reports())
+            if (const auto node = state.node(id)) add_idle_gpus(state, *node, *received, may_read, idle);
+        if (idle.empty()) return;  // the queue may be long
+        const auto pools = pools_short_of_gpus(state, leader.evaluations.batch.entries(state));
+        for (auto& problem : idle)
+            if (pools.contains(state.node(problem.node_id())->node_pool()) ||
+                pools.contains(std::string(model::kNodePoolAll)))
+                out.push_back(std::move(problem));
     }
 
     static void add_visible(std::vector<cluster::GPUUtilization> gpus, const ListFilter& scope,

@@ -14,6 +14,7 @@ const TITLES = {
   'template-held': 'Template change held',
   'promotion-required': 'Awaiting promotion',
   'gpu-overused': 'GPU overused',
+  'gpus-idle': 'GPUs idle',
   'gpus-released': 'GPUs released',
 };
 
