@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "server-lite/fsm/state_writer.h"
 #include "server-lite/state/accounting.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/usage_report.h"
 
 namespace drover::server {
