@@ -75,12 +75,16 @@ bool survives_disconnect(const AllocRecord& record, const model::Node* node, int
     return !end || (node->status() != model::kNodeStatusDown && *end > now);
 }
 
+int64_t given_up_at(const AllocRecord& record, const model::Node& silent) {
+    return silent.status_updated_at() * kSecond + own_group(record).disconnect().lost_after();
+}
+
 bool stop_awaits_node(const AllocRecord& record, const model::Node* node, int64_t now) {
     const auto& block = own_group(record).disconnect();
     if (!block.wait_until_lost() || record.brief.client_terminal || !node ||
         node->status() == model::kNodeStatusDown || record.alloc->desired_transition().force_stop())
         return false;
-    return !is_cut_off(node) || node->status_updated_at() * kSecond + block.lost_after() > now;
+    return !is_cut_off(node) || given_up_at(record, *node) > now;
 }
 
 bool awaits_reconnect(const State& state, const model::Node& node, int64_t now) {

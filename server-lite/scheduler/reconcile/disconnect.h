@@ -19,6 +19,9 @@ int64_t disconnected_since(const model::Allocation& alloc, int64_t now);
 std::optional<int64_t> disconnect_deadline(const AllocRecord& record, int64_t now);
 // Whether the allocation is presumed to be still running on its unreachable node, rather than lost.
 bool survives_disconnect(const AllocRecord& record, const model::Node* node, int64_t now);
+// Returns when `lost_after` ends for an allocation on a node that is cut off.
+int64_t given_up_at(const AllocRecord& record, const model::Node& silent);
+
 // Whether `wait_until_lost` presumes that the allocation runs on even if the servers stop it, because its
 // node has not been silent for `lost_after`.
 bool stop_awaits_node(const AllocRecord& record, const model::Node* node, int64_t now);

@@ -344,7 +344,20 @@ class GangRecovery {
                                      (stops_.contains(member.record) && is_unreachable(*member.record))))
                 stopped = std::max(stopped, stopped_by_client_at(*member.record, work_.now));
         }
-        return std::max(retry.value_or(0), stopped);
+        return std::max({retry.value_or(0), stopped, restarts_all() ? silent_members_lost_at() : 0});
+    }
+
+    // The replacement of a member with `wait_until_lost` cannot start until then. The others would start
+    // without it, and use up their time limit or fail.
+    int64_t silent_members_lost_at() const {
+        int64_t latest = 0;
+        for (const auto& member : members_) {
+            if (member.phase == GangMember::Unplaced || !is_unreachable(*member.record)) continue;
+            const auto node = work_.state.node(member.record->brief.node_id);
+            if (stop_awaits_node(*member.record, node.get(), work_.now))
+                latest = std::max(latest, given_up_at(*member.record, *node));
+        }
+        return latest;
     }
 
     IncompleteGang recover() {

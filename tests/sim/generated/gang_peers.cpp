@@ -4,6 +4,7 @@
 #include "model/gangs.h"
 #include "model/interruption.h"
 #include "model/runs.h"
+#include "server-lite/scheduler/reconcile/handover.h"
 
 namespace drover::server::sim::generated {
 
@@ -57,6 +58,24 @@ bool has_own_failure(const Attempt& attempt) {
 
 void watch_peers(Client& client, Attempt& attempt, Process& process, int64_t delay) {
     PeerWatch{client, attempt, process, delay}();
+}
+
+void check_gang_restart(Ledger& ledger, const State& state, const AllocRecord& placed) {
+    const auto& job = *placed.job;
+    const auto previous = state.alloc(placed.alloc->previous_allocation());
+    const auto node = previous ? state.node(previous->brief.node_id) : nullptr;
+    if (!node || node->status() != model::kNodeStatusDisconnected || job.type() != model::kJobTypeBatch ||
+        !model::recovers_together(job, placed.alloc.task_group()))
+        return;
+    const auto placed_together =
+        std::ranges::count(state.job_allocs(job.namespace_(), job.id()), placed.brief.create_index,
+                           [](const AllocPtr& one) { return one->brief.create_index; });
+    const bool is_whole = placed_together > 1 && placed_together == job.task_groups(0).count();
+    if (!is_whole || node->modify_index() > placed.brief.create_index) return;
+    const auto handover = handover_of(state, placed, placed.brief.create_time + 2 * kSecond);
+    ledger.check("a gang restarts together",
+                 handover.predecessors().empty() || !handover.predecessors(0).stopping(),
+                 std::string(placed.brief.name));
 }
 
 void check_interrupted_gang(Ledger& ledger, const State& state, const model::Job& job) {

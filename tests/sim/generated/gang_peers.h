@@ -13,4 +13,8 @@ void watch_peers(Client& client, Attempt& attempt, Process& process, int64_t del
 // Checks the state of a run: interruptions alone neither fail such a gang nor use its reschedule attempts.
 void check_interrupted_gang(Ledger& ledger, const State& state, const model::Job& job);
 
+// Checks a new member of a gang that restarts as a whole: it must not wait for a node that is known to be
+// silent, while its peers start without it.
+void check_gang_restart(Ledger& ledger, const State& state, const AllocRecord& placed);
+
 }  // namespace drover::server::sim::generated

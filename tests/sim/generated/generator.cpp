@@ -319,6 +319,8 @@ class Generator {
         if (training_ && name == "a") {
             for (const auto& [key, value] : choose(kTrainingGang).settings) step.settings[key] = value;
             step.settings.erase("array");
+            if (seed_ % 2 == 0 && !step.has("stop-after"))  // as under `submit`
+                step.settings.merge(choose("run lost-after=60 wait-until-lost").settings);
         }
         if (crowded_) step.settings.try_emplace("memory", "900");
         return step;
