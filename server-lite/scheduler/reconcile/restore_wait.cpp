@@ -15,6 +15,13 @@ namespace {
 // twice only restarts it, so a dead node must not keep it down for the whole wait.
 constexpr int64_t kUnplacedReplicaWaitNs = kMinute;
 
+// Returns true if the replica has no allocation, or a failed one that waited for its reschedule delay.
+bool was_unplaced(const PlaceWish& wish) {
+    if (wish.canary) return false;
+    return !wish.previous || (wish.previous->brief.client_status == model::kAllocClientFailed &&
+                              !wish.previous->brief.server_terminal);
+}
+
 // Returns true if a node has reported the last allocation that followed the wish's predecessor.
 bool successor_is_reported(const Work& work, const PlaceWish& wish) {
     return std::ranges::any_of(kept_allocs(work.state, *work.job, wish.name), [&](const KeptOnNode& kept) {
@@ -58,7 +65,7 @@ RestoreWait hold_for_missing_nodes(const Work& work, Reconciled& wanted) {
     const int64_t unplaced_until = work.state.last_restore->time() + kUnplacedReplicaWaitNs;
     const bool holds_unplaced = waiting && !batch && work.now < unplaced_until;
     for (auto& wish : std::exchange(wanted.place, {})) {
-        const bool may_run_unseen = holds_unplaced && !wish.previous && !wish.canary;
+        const bool may_run_unseen = holds_unplaced && was_unplaced(wish);
         if (may_run_unseen) wait.review_at = unplaced_until;
         const bool held = batch || may_run_unseen || (waiting && successor_is_unreported(work, wish)) ||
                           volume_may_be_outdated(work, wish);
