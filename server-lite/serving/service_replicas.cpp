@@ -61,7 +61,13 @@ std::vector<ServiceReplica> replicas_of(const State& state, const model::Job& jo
             (record->brief.server_terminal && !model::lacks_successor(*record->alloc)))
             continue;
         const auto node = state.node(record->brief.node_id);
-        if (per_node ? node && node_ready(*node) : missing-- > 0) replicas.push_back({record});
+        // Closing its node must not hide that the current version has failed there.
+        const bool has_failed_update = record->brief.client_status == model::kAllocClientFailed &&
+                                       !record->brief.deployment_id.empty() &&
+                                       !record->brief.healthy.value_or(false) &&
+                                       record->job->job_modify_index() == job.job_modify_index();
+        if (per_node ? node && (node_ready(*node) || has_failed_update) : missing-- > 0)
+            replicas.push_back({record});
     }
     for (auto& replica : replicas)
         if (const auto found = restarts.find(replica.record); found != restarts.end())
