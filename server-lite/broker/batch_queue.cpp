@@ -331,10 +331,14 @@ bool BatchQueue::has_unchecked_claim(const Waiting& waiting, const State& state)
 
 BatchQueue::Waiting* BatchQueue::next_claimant(const State& state) {
     if (state.quotas.empty()) return nullptr;
-    for (auto& [rank, waiting] : queue_) {
-        const bool is_due = waiting.claim_again_at <= now_ && !waiting.never_fits();
-        if (has_unchecked_claim(waiting, state) || (is_due && is_covered(waiting, state))) return &waiting;
-    }
+    // A guarantee covers services first, and they would displace their own team's batch work.
+    for (const bool services : {true, false})
+        for (auto& [rank, waiting] : queue_) {
+            if (is_service(*waiting.eval) != services) continue;
+            const bool is_due = waiting.claim_again_at <= now_ && !waiting.never_fits();
+            if (has_unchecked_claim(waiting, state) || (is_due && is_covered(waiting, state)))
+                return &waiting;
+        }
     return nullptr;
 }
 

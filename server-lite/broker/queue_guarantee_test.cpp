@@ -75,6 +75,21 @@ std::string end_one_of_each(QueueScenario& s, const std::vector<JobId>& jobs,
     return s.settle();
 }
 
+TEST(CoveredWork, AJobWaitsForItsOwnTeamUnlessAnotherEndsMuchSooner) {
+    for (const bool is_service : {true, false})
+        for (const int64_t other_limit : {23, 1}) {
+            TwoTeams s(2);
+            ASSERT_EQ(s.submit("other", 4, other_limit, "b"), "other");
+            ASSERT_EQ(s.sweep("a", "trial", 4, false), 4U);
+            ASSERT_EQ(s.submit(is_service ? gpu_service("wide", 4) : QueueScenario::job("wide", 4, 24)), "");
+            EXPECT_EQ(s.expected_wait("wide"), (other_limit == 1 ? 1 : 24) * kHour);
+            if (other_limit == 1) continue;
+            ASSERT_EQ(s.sweep("a", "later", 4, false), 0U);
+            for (const auto* id : {"trial0", "trial1", "trial2"}) EXPECT_EQ(s.finish(id), "");
+            EXPECT_EQ(s.finish("trial3"), "wide");
+        }
+}
+
 TEST(CoveredWork, GetsAFreedGpuBeforeABorrowerWithLessUsage) {
     for (const char* order : {"", "fifo"}) {
         TwoTeams s(2, 0, order);

@@ -59,6 +59,7 @@ class Forecaster {
         const size_t few = std::min(nodes_.size(), kForecastNodes + wanted_);
         if (!pinned && !search(few) && (few == nodes_.size() || !search(nodes_.size()))) explain_failure();
         if (out_.outcome() != model::Forecast::FITS) return out_;
+        if (!pinned) prefer_own_capacity();
         note_unavailable_nodes();
         // A namespace at its limit must not hold idle nodes too. Nodes that the job once had to wait for stay
         // reserved, or it could wait for nodes and for quota in turn for ever.
@@ -358,7 +359,36 @@ class Forecaster {
         return fits < times.size();
     }
 
-    bool try_start(int64_t time) {
+    // What another quota's guarantee covers usually goes to that quota's next job, and the job's own quota
+    // would meanwhile refill the nodes that it holds. So the job reserves those, unless that doubles its
+    // wait.
+    void prefer_own_capacity() {
+        const int64_t earliest = out_.start();
+        if (quota_.within_guarantee_at == kNeverEnds || !awaits_covered_work()) return;
+        std::vector<int64_t> times;
+        for (const auto& ending : quota_.endings)
+            if (const int64_t time = std::max(ending.end.time, earliest); time - earliest < earliest - now_)
+                times.push_back(time);
+        times.erase(std::unique(times.begin(), times.end()), times.end());
+        const bool quota_decided = quota_decides_;
+        // The last attempt that succeeds is the earliest, and stays in the forecast.
+        std::ranges::partition_point(times, [&](int64_t time) { return !try_start(time, now_); });
+        quota_decides_ = quota_decided && out_.start() == earliest;
+    }
+
+    bool awaits_covered_work() const {
+        const auto is_awaited = [&](const Ending& one) {
+            return one.end.time > now_ && one.end.time <= out_.start() &&
+                   guarantees_.protects(*victims_.of(state_.alloc(one.record->brief.id)));
+        };
+        return std::ranges::any_of(nodes_, [&](const Candidate& candidate) {
+            return reserves_node(out_, candidate.node->id()) &&
+                   std::ranges::any_of(candidate.endings, is_awaited);
+        });
+    }
+
+    // See schedule_at() for `kept_until`.
+    bool try_start(int64_t time, int64_t kept_until = 0) {
         std::optional<NodeIds> relevant;
         // Preemption can free capacity on any node.
         if (!headroom_.has_guarantee() && !may_preempt(state_.config(), job_.type())) {
@@ -368,7 +398,7 @@ class Forecaster {
                 return false;
             }
         }
-        const auto decision = schedule_at(time, 0, relevant);
+        const auto decision = schedule_at(time, kept_until, relevant);
         if (decision.plan.placements().empty()) {
             quota_decides_ = waits_for_quota_alone(decision.eval);
             return out_.placements().empty() && exceeds_quota(decision.eval);
@@ -466,11 +496,12 @@ class Forecaster {
         out_.set_outcome(model::Forecast::NEVER_FITS);
         if (const auto need = describe_oversize(state_, job_, *groups_.front()); !need.empty())
             return out_.set_description(fmt::format("no ready node has the {} that it requests", need));
+        const std::string topology = model::gang_policy(job_, groups_.front()->gang()).required_topology();
         out_.set_description(
             nodes_.empty() || wanted_ == 1
                 ? "no ready, eligible node meets its requirements, even when empty"
-                : fmt::format("the ready, eligible nodes cannot hold its gang of {}, even when empty",
-                              wanted_));
+                : fmt::format("the ready, eligible nodes cannot hold its gang of {}{}, even when empty",
+                              wanted_, topology.empty() ? "" : " with one value of " + topology));
     }
 
     // Jobs without a time limit cannot backfill, so one allocation that never ends could let a large job keep

@@ -161,7 +161,7 @@ void QuotaHeadroom::respect(const Reservations& reservations, RunWindow window) 
             if (!reservation->holds_guarantee() || guaranteed_[i].of(use) == 0) continue;
             const int64_t growth = guaranteed_[i].of(holding) - guaranteed_[i].of(ended[at]);
             auto& [held, needed] = reserved_guarantees_[i];
-            held = std::max(held, growth);
+            held = std::max(held.value_or(0), growth);
             if (reservation->needs_guarantee()) needed = std::max(needed.value_or(growth), growth);
         }
     }
@@ -214,7 +214,10 @@ Claim QuotaHeadroom::claim(const QuotaDemand& demand) const {
         const int64_t wanted = demand.of(guarantee, now_);
         if (wanted == 0 && demand.of(guarantee) == 0) continue;
         const int64_t excess = guarantee.of(now_) + wanted - guarantee.amount;
-        const int64_t held = reserved_guarantees_[i].held;
+        const auto& reserved = reserved_guarantees_[i].held;
+        // A share of a GPU that the quota already uses adds nothing now, but may keep it from a reservation.
+        const int64_t prolonged = reserved ? demand.of(guarantee) - wanted : 0;
+        const int64_t held = reserved.value_or(0) + prolonged;
         const auto fits_beside = [&](const QuotaUse& use) {
             return guarantee.of(use) + demand.of(guarantee, use) + held <= guarantee.amount;
         };

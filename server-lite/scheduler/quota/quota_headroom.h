@@ -54,7 +54,7 @@ class QuotaHeadroom {
  private:
     // How much more than now the quota will use when one of its reservations begins.
     struct ReservedGuarantee {
-        int64_t held = 0;               // cannot be claimed
+        std::optional<int64_t> held;    // cannot be claimed; not negative
         std::optional<int64_t> needed;  // cannot be borrowed either; negative if the usage will fall
     };
 
