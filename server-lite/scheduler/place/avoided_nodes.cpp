@@ -13,7 +13,7 @@ namespace {
 
 // An allocation that has run for longer shows that its node works, however it ends.
 constexpr int64_t kQuickFailureNs = 5 * kMinute;
-constexpr int64_t kSuspectDelayFirstNs = 30 * kSecond;  // each further failure quadruples it
+constexpr int64_t kSuspectDelayFirstNs = 30 * kSecond;  // each further failed trial quadruples it
 constexpr int kCountedFailuresMax = 10;
 constexpr int64_t kSpareNodes = 16;
 
@@ -48,6 +48,7 @@ RunTime run_time_of(const AllocRecord& record, int64_t now) {
 // The quick failures of the allocations that were placed after the last one that worked.
 struct Streak {
     int failures = 0;
+    int placements = 0;  // allocations that were placed together count once
     int64_t failed_at = 0;
     bool has_worked = false;
 
@@ -74,6 +75,7 @@ Streak streak_of(const Attempts& attempts, int64_t now) {
         if (std::ssize(failed) > kCountedFailuresMax && failed.back() != failed.front()) break;
     }
     out.failures = std::min(static_cast<int>(failed.size()), kCountedFailuresMax);
+    out.placements = static_cast<int>(std::ranges::unique(failed).begin() - failed.begin());
     return out;
 }
 
@@ -102,7 +104,9 @@ Streak worst_streak(const Attempts& attempts, int64_t now) {
 
 SuspectNode as_suspect(NodePtr node, const Attempts& attempts, const Streak& streak, int64_t delay_max,
                        int64_t now) {
-    const int64_t delay = std::min(delay_max, kSuspectDelayFirstNs << (2 * (streak.unexplained() - 1)));
+    // Neighbouring indexes may share a bad parameter, so failing together proves less than failing in turn.
+    const int trials = std::min(streak.unexplained(), streak.placements);
+    const int64_t delay = std::min(delay_max, kSuspectDelayFirstNs << (2 * (trials - 1)));
     SuspectNode out{std::move(node), streak.failures, streak.failed_at + delay};
     for (const auto* record : attempts) {
         if (record->brief.terminal()) continue;

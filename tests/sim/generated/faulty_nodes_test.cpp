@@ -74,7 +74,16 @@ TEST_F(FaultyNode, ASweepWithOneRetryLosesNoTrial) {
     EXPECT_EQ(cluster_->state()->job("default", "other")->status(), model::kJobStatusDead);
     play("wait s=2200");
     EXPECT_EQ(count("succeeded"), 20);
-    EXPECT_LE(attempts_on("n1"), 6);
+    EXPECT_LE(attempts_on("n1"), 8);
+}
+
+TEST_F(FaultyNode, IndexesThatFailTogetherCountAsOneTrial) {
+    play("cluster nodes=2\nbreak-node node=1");
+    occupy_first_node(3000);
+    play("run job=a count=20 memory=450\nwait s=25");
+    EXPECT_EQ(attempts_on("n1"), 4);
+    play("wait s=60");
+    EXPECT_EQ(attempts_on("n1"), 5);
 }
 
 TEST_F(FaultyNode, AJobThatFailsEverywhereEndsPromptly) {
