@@ -225,6 +225,17 @@ TEST_F(AvailabilityTest, AReservationLastsUntilAnAnnouncedEnd) {
     EXPECT_FALSE(stored(empty).has_maintenance());
 }
 
+TEST_F(AvailabilityTest, CancellingAnAnnouncementKeepsANodeIneligible) {
+    set_eligible(a_, false);
+    ASSERT_TRUE(drain(a_, now() + kHour, kHour));
+    NodeUpdateDrainRequest cancel;
+    cancel.set_node_id(a_.id());
+    cancel.set_mark_eligible(true);
+    ASSERT_TRUE(call_rpc<NodeUpdateResponse>(server_->port(), "Node.UpdateDrain", cancel));
+    EXPECT_FALSE(stored(a_).has_maintenance());
+    EXPECT_EQ(stored(a_).scheduling_eligibility(), "ineligible");
+}
+
 TEST_F(AvailabilityTest, OnlyWhatNoRepairChangesNeverFits) {
     (*b_.mutable_attributes())[model::kNodeCheckFailure] = "no link";
     register_node(b_);

@@ -152,12 +152,14 @@ int node_eligibility(Invocation& in) {
 
 // Reads an RFC 3339 time, or a duration from now.
 Result<int64_t> parse_drain_start(const std::string& text, int64_t now) {
-    if (const auto time = parse_rfc3339(text); time && *time > 0) return *time;
+    // The parser reads February 31 as a day of March.
+    const auto date = text.substr(0, std::string_view("YYYY-MM-DD").size());
+    const bool date_exists = format_rfc3339(parse_rfc3339(date + "T00:00:00Z").value_or(0)).starts_with(date);
+    if (const auto time = parse_rfc3339(text); time && *time > 0 && date_exists) return *time;
     if (const auto delay = parse_duration(text); delay && *delay > 0 && *delay < INT64_MAX - now)
         return (now + *delay) / kSecond * kSecond;
     return make_error(Code::InvalidArgument,
-                      "-at must be a time such as 2030-01-31T22:00:00Z or a duration such as 8h, not {:?}",
-                      text);
+                      "-at must be a time as YYYY-MM-DDTHH:MM:SSZ or a duration such as 8h, not {:?}", text);
 }
 
 int node_drain(Invocation& in) {

@@ -272,7 +272,9 @@ void node_update_drain(Replica& replica, const cluster::NodeUpdateDrainRequest& 
     auto command = command_for(r.write());
     auto& drain = *command.mutable_node_drain();
     drain.set_node_id(r.node_id());
-    drain.set_mark_eligible(r.mark_eligible());
+    // An announcement has not made the node ineligible, so cancelling it must not undo whatever has.
+    const bool is_only_announced = node->maintenance().has_drain_spec() && !node->has_drain_strategy();
+    drain.set_mark_eligible(r.mark_eligible() && !is_only_announced);
     *drain.mutable_meta() = r.meta();
     if (r.start_at() > now) {
         *drain.mutable_maintenance() = requested_maintenance(r, now);
