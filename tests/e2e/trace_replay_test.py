@@ -92,6 +92,9 @@ class Replay(unittest.TestCase):
         result = self.trace(csv, "-quota", "guarantee.hcl", "-quota", "slow.hcl")
         self.assertEqual(result["LostGPUHours"], 12)
         self.assertEqual(result["GuaranteeWaitHours"]["b"], {"Total": 0.5, "Longest": 0.5})
+        (self.dir / "slow.hcl").write_text(slow.replace('"90m"', "900"))
+        self.assertIn("min_run_time is 900ns, expected 1s",
+                      self.sim(csv, *TWO_NODES, "-trace", "in.csv", "-quota", "slow.hcl", code=1))
         self.assertIn('quota "b" has no job in the trace',
                       self.sim(JOBS + "a,0,1,1", *TWO_NODES, "-trace", "in.csv", "-quota", "guarantee.hcl", code=1))
 

@@ -159,9 +159,12 @@ Status admit_quota(model::QuotaSpec& quota) {
         DROVER_CHECK(check_supported_limits(limit, where));
         DROVER_CHECK(admit_quota_resources(*limit.mutable_region_limit(), where));
         if (limit.has_guaranteed()) DROVER_CHECK(admit_guarantee(limit, where + ", guaranteed"));
-        if (limit.min_run_time() < 0 || limit.min_run_time() > kMinRunTimeMaxNs)
-            return make_error(Code::InvalidArgument, "{}: min_run_time is {}, expected 0s to {}", where,
-                              format_duration(limit.min_run_time()), format_duration(kMinRunTimeMaxNs));
+        // A number without a unit means nanoseconds.
+        if (const int64_t time = limit.min_run_time();
+            time != 0 && (time < kSecond || time > kMinRunTimeMaxNs))
+            return make_error(Code::InvalidArgument,
+                              "{}: min_run_time is {}, expected 1s to {} with a unit, such as \"15m\"", where,
+                              format_duration(time), format_duration(kMinRunTimeMaxNs));
         limit.clear_hash();
         limit.set_hash(crypto::sha256(limit.SerializeAsString()));
     }
