@@ -37,6 +37,8 @@ std::string queued_jobs_table(const cluster::QueueStatus& queue, int64_t now_ns)
              fmt::format("{:g}", job.gpus()), job.time_limit() > 0 ? format_duration(job.time_limit()) : "-",
              job.submitter().empty() ? "-" : job.submitter(), job.type().empty() ? "batch" : job.type()});
     }
+    if (std::ranges::count(queue.jobs(), "service", &model::QueuedJob::type) == 0)
+        for (auto& row : rows) row.pop_back();
     return table(rows);
 }
 
