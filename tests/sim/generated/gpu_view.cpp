@@ -111,7 +111,7 @@ void GpuView::add_alloc(const AllocPtr& record) {
     const auto& alloc = record->brief;
     if (!takes_quota(*record)) {
         if (!alloc.client_terminal) stopping_[std::string(alloc.ns)].merge(gpus_of(*record));
-        if (may_keep_gpus(*state, *record)) kept_.merge(gpus_of(*record));
+        if (may_keep_gpus(*state, *record)) kept_[std::string(alloc.ns)].merge(gpus_of(*record));
         return;
     }
     auto gpus = gpus_of(*record);
@@ -221,7 +221,8 @@ bool GpuView::covers(const GpuRequest& request) const {
 bool GpuView::is_within_limit(const GpuRequest& request) const {
     const auto& team = request.job->namespace_();
     const int64_t used = count_gpus([&](const Unit& unit) { return unit.team() == team; });
-    return used + count_stopping_gpus(team) + request.total_gpus() <= quota(team).limit;
+    const int64_t kept = kept_.contains(team) ? std::ssize(kept_.at(team)) : 0;
+    return used + count_stopping_gpus(team) + kept + request.total_gpus() <= quota(team).limit;
 }
 
 // Returns the number of allocations for which the node has the model, and free CPU and memory.
@@ -254,7 +255,7 @@ int64_t GpuView::count_gpus_without(const NodeList& nodes, const UnitFilter& end
         if (!ends(unit)) remove(unit.gpus);
     if (after_stops) return std::ssize(available);
     for (const auto& [team, gpus] : stopping_) remove(gpus);
-    remove(kept_);
+    for (const auto& [team, gpus] : kept_) remove(gpus);
     return std::ssize(available);
 }
 

@@ -100,7 +100,7 @@ class GpuView {
 
     std::vector<OpenNode> open_nodes_;
     std::map<std::string, Gpus> stopping_;  // by team
-    Gpus kept_;                             // for the replacements of replicas
+    std::map<std::string, Gpus> kept_;      // by team, for the replacements of replicas
 };
 
 }  // namespace drover::server::sim::generated

@@ -4,6 +4,7 @@
 #include "model/runs.h"
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/runs/runs.h"
+#include "server-lite/state/restore.h"
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/cluster.h"
 #include "tests/sim/generated/deployments.h"
@@ -147,6 +148,7 @@ void Observer::observe_allocs(const State& state) {
         }
         if (!before && last_) check_priority(state, *record);
         if (!before && last_) check_avoidance(ledger, *last_, state, *record);
+        if (!before) check_gang_restart(ledger, state, *record);
         if (!before && last_)
             check_predecessor(ledger, *record, last_->alloc(alloc.previous_allocation()).get());
         check_availability(ledger, state, before.get(), *record);
@@ -215,7 +217,8 @@ void Observer::observe_run(const State& state, const model::Job& job) {
                          fmt::format("{} was {}, and is {}", name, seen.status, status));
         if (seen.status == status) return false;
         ledger.note(fmt::format("    run: {} is {}", name, status));
-        seen = {status, state.index};
+        // Until the nodes have reported, an outcome is only what the restored snapshot knew.
+        seen = {status, waits_for_nodes(state) ? state.restored - 1 : state.index};
         return model::is_outcome(status);
     };
     track(job.id(), run.status(), [&](uint64_t since) { return intent.reopen.granted_after(since); });
