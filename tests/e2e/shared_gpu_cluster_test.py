@@ -113,7 +113,7 @@ class SharedGpuCluster(unittest.TestCase):
         self.next_step()
         self.next_step()
         self.wait_only_running(pretrain=2)
-        for line in self.shell("alice quota status vision").splitlines()[-2:]:
+        for line in self.shell("alice quota status vision").splitlines()[-4:-2]:
             self.assertIn(f"\n    {line}\n", GUIDE)
         wait_for("a running job is charged", lambda: self.gpu_seconds().get("pretrain"))
         self.next_step()
@@ -172,6 +172,7 @@ class SharedGpuCluster(unittest.TestCase):
                                  "usage -by user -job x": "covers all jobs",
                                  "usage -start yesterday": "expected YYYY-MM-DD",
                                  "usage -period hour -start 2020-01-01": "kept for 192 hours",
+                                 "node drain -enable -yes -at 2030-02-31T22:00:00Z gpu": "-at must be a time",
                                  "usage -csv -json": "cannot be combined",
                                  "namespace apply -fair-share-weight 0 vision": "must be from 0.001",
                                  "namespace apply -fair-share-weight nan vision": "expected a number"}.items():
