@@ -38,6 +38,14 @@ bool is_postponed(const model::Evaluation& eval) {
     });
 }
 
+std::vector<EvalPtr> take_sysbatch(std::vector<EvalPtr>& from) {
+    const auto is_sysbatch = [](const EvalPtr& eval) { return eval->type() == model::kJobTypeSysBatch; };
+    std::vector<EvalPtr> taken;
+    std::ranges::copy_if(from, std::back_inserter(taken), is_sysbatch);
+    std::erase_if(from, is_sysbatch);
+    return taken;
+}
+
 std::vector<Amounts> minimum_needs(const model::Evaluation& eval, const model::Job& job, const State& state) {
     // Report no minimum needs for a job that can also gain capacity by preemption or by replacing its own
     // allocations. Any freed capacity then triggers a retry.
@@ -425,12 +433,16 @@ EvalPtr BatchQueue::refresh(const State& state) {
 
 bool BatchQueue::holds_back(const EvalPtr& arrival) {
     const auto& trigger = arrival->triggered_by();
-    if (arrival->type() != model::kJobTypeBatch ||
-        (trigger != model::kTriggerJobRegister && trigger != model::kTriggerPeriodicJob &&
-         trigger != model::kTriggerArrayProgress))
-        return false;
+    const bool is_new_batch =
+        arrival->type() == model::kJobTypeBatch &&
+        (trigger == model::kTriggerJobRegister || trigger == model::kTriggerPeriodicJob ||
+         trigger == model::kTriggerArrayProgress);
+    if (!is_new_batch && arrival->type() != model::kJobTypeSysBatch) return false;
     const std::lock_guard lock(mutex_);
-    if (!current_ || (!current_->claims && arrival->priority() > current_->waiting.priority)) return false;
+    if (!current_) return false;
+    // A sysbatch job is not in the queue, but a covered job would evict it like any other borrower.
+    if (!current_->claims && (!is_new_batch || arrival->priority() > current_->waiting.priority))
+        return false;
     arrivals_.push_back(arrival);
     return true;
 }
@@ -451,7 +463,11 @@ std::vector<EvalPtr> BatchQueue::next(const State& state, int64_t now) {
         lanes_.clear();
     } else if (needs_scan_ || review) {
         reorder(state);
-        if (auto eval = needs_scan_ ? scan(state) : nullptr) return {std::move(eval)};
+        if (auto eval = needs_scan_ ? scan(state) : nullptr) {
+            auto ready = current_->claims ? std::vector<EvalPtr>() : take_sysbatch(arrivals_);
+            ready.push_back(std::move(eval));
+            return ready;
+        }
     }
     needs_scan_ = false;
     freed_.forget_nodes();

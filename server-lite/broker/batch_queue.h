@@ -42,8 +42,8 @@ class BatchQueue {
     void capacity_freed_anywhere(uint64_t index);
 
     // Delays a newly submitted batch job's evaluation while a queued job that precedes it is being scheduled,
-    // so that the new job cannot take the freed capacity first. Returns true if the evaluation was delayed;
-    // next() returns it later.
+    // so that the new job cannot take the freed capacity first. A sysbatch job waits only for covered jobs.
+    // Returns true if the evaluation was delayed; next() returns it later.
     bool holds_back(const EvalPtr& arrival);
     // Returns the evaluations to schedule now.
     std::vector<EvalPtr> next(const State& state, int64_t now);

@@ -17,7 +17,9 @@ Evaluations::Evaluations(Term& term)
              [this] { on_queue_event(); }),
       blocked(
           [this](std::vector<EvalPtr> evals) {
-              for (auto& eval : evals) broker.enqueue(std::move(eval), now());
+              for (auto& eval : evals)
+                  if (eval->type() != model::kJobTypeSysBatch || !batch.holds_back(eval))
+                      broker.enqueue(std::move(eval), now());
           },
           [this] { on_queue_event(); }) {}
 
