@@ -116,6 +116,9 @@ class Reconciler {
     bool is_away(const model::Allocation& alloc) const { return is_out_of_contact(in_.state, alloc); }
 
     void look_again(const AllocPtr& record, int64_t at, std::string_view trigger) {
+        // A follow-up that is nearly due counts as none, so each evaluation would replace it and cause the
+        // next.
+        if (at > in_.now && at <= in_.now + kRescheduleWindow) at = in_.now + 2 * kRescheduleWindow;
         if (lacks_follow_up(in_.state, *record->alloc, in_.now)) out_.later.push_back({record, at, trigger});
     }
 

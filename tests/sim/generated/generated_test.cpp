@@ -50,6 +50,7 @@ TEST_F(GeneratedScenarios, KeepTheGuarantees) {
     uint64_t seed = first, histories = 0;
     for (; limit > 0 ? mono_now() < began + limit : seed < first + count; ++seed) {
         if ((seed - first) % 500 == 0) fmt::print(stderr, "at seed {}\n", seed);  // locates a crash
+        if (count == 1) fmt::print(stderr, "{}", format_scenario(generate_scenario(seed)));  // it may hang
         const auto [violation, digest] = run_scenario(generate_scenario(seed), coverage_);
         histories = histories * 31 + digest;
         if (violation.empty()) continue;
