@@ -84,6 +84,7 @@ TEST(CoveredWork, AJobWaitsForItsOwnTeamUnlessAnotherEndsMuchSooner) {
             ASSERT_EQ(s.submit(is_service ? gpu_service("wide", 4) : QueueScenario::job("wide", 4, 24)), "");
             EXPECT_EQ(s.expected_wait("wide"), (other_limit == 1 ? 1 : 24) * kHour);
             if (other_limit == 1) continue;
+            ASSERT_EQ(s.at_hour(1), "");
             ASSERT_EQ(s.sweep("a", "later", 4, false), 0U);
             for (const auto* id : {"trial0", "trial1", "trial2"}) EXPECT_EQ(s.finish(id), "");
             EXPECT_EQ(s.finish("trial3"), "wide");
