@@ -13,6 +13,7 @@ from harness import Options, Table, number
 from require import require
 from traces import FGD, SEEDS, SMALL_TEAMS, simulate
 
+GUARANTEE_DAYS = 20  # the replay slows to a crawl on the 27th day, when the queue is long
 POLICIES = "Random", "DotProd", "Clustering", "Packing", "BestFit"
 # Each variant's description, and the results that Weng et al. (USENIX ATC 2023) published for POLICIES.
 VARIANTS = {
@@ -50,12 +51,17 @@ def waits(_: Options) -> Table:
 
 
 def guarantee_flags(directory: Path, gpus: int, min_run_minutes: int) -> list[str]:
-    """Writes a quota for each team, which divides `gpus` by the teams' GPU time in the trace."""
-    used: Counter[str] = Counter()
+    """Writes the start of the trace, and quotas that divide `gpus` among the teams by their GPU time in it."""
     with trace("itp-jobs").open(encoding="utf-8") as file:
-        for row in csv.DictReader(file):
-            used[row["team"]] += int(row["gpus"]) * round(float(row["duration_s"]))
-    flags = []
+        rows = [row for row in csv.DictReader(file) if float(row["submitted_s"]) < GUARANTEE_DAYS * 86400]
+    with (directory / "jobs.csv").open("w", encoding="utf-8") as file:
+        writer = csv.DictWriter(file, list(rows[0]))
+        writer.writeheader()
+        writer.writerows(rows)
+    used: Counter[str] = Counter()
+    for row in rows:
+        used[row["team"]] += int(row["gpus"]) * round(float(row["duration_s"]))
+    flags = [f"-trace={directory}/jobs.csv"]
     for team, seconds in used.items():
         device = {"Name": "nvidia/gpu", "Count": gpus * seconds // used.total()}
         limit: dict[str, Any] = {"Region": "global", "Guaranteed": {"Devices": [device]}}
@@ -71,8 +77,7 @@ def guarantees(_: Options) -> Table:
     yield "`min_run_time`", "preemptions", "GPU hours lost", "wait within guarantee: all teams / longest", "mean wait"
     for minutes in (0, 15):
         with tempfile.TemporaryDirectory() as directory:
-            result = simulate("-nodes", 168, "-gpus", 8, "-trace", trace("itp-jobs"),
-                              *guarantee_flags(Path(directory), 168 * 8, minutes))
+            result = simulate("-nodes", 168, "-gpus", 8, *guarantee_flags(Path(directory), 168 * 8, minutes))
         teams = result["GuaranteeWaitHours"].values()
         yield (f"{minutes}m" if minutes else "none", number(result["Preemptions"]), number(result["LostGPUHours"]),
                f"{number(sum(team['Total'] for team in teams))} / {number(max(team['Longest'] for team in teams))}",
