@@ -55,12 +55,13 @@ class GangShutdown : public ::testing::Test {
         return std::ranges::find(clients_, alloc.node_id(), [](const auto& one) { return one.node.id(); })
             ->node;
     }
-    model::Handover handover(const model::AllocationListStub& alloc) {
+    model::Allocation fetch(const model::AllocationListStub& alloc) {
         AllocGetManyRequest request;
         request.mutable_query()->set_auth_token(node_of(alloc).secret_id());
         request.add_alloc_ids(alloc.id());
-        return ask<AllocGetManyResponse>(server_->port(), "Alloc.GetMany", request).allocs(0).handover();
+        return ask<AllocGetManyResponse>(server_->port(), "Alloc.GetMany", request).allocs(0);
     }
+    model::Handover handover(const model::AllocationListStub& alloc) { return fetch(alloc).handover(); }
 
     void add_report(const model::AllocationListStub& alloc, std::string_view status, model::TaskState task) {
         auto& request = reports_.emplace_back();
@@ -148,6 +149,22 @@ TEST_F(GangShutdown, ANodeThatReturnsLateLearnsWhenItsMemberWasPlaced) {
     advance(10 * kMinute);
     ASSERT_EQ(latest(1).client_status(), model::kAllocClientUnknown);
     EXPECT_EQ(handover(latest(1)).age_ns() / kMinute, 10);
+}
+
+TEST_F(GangShutdown, WaitingForTheNodeDoesNotUseUpTheTimeLimit) {
+    advance(10 * kSecond);
+    end(1, Ending::Shutdown);
+    const int64_t node_is_lost_at = latest(1).create_time() + kHour;
+    for (const int64_t rank : {0, 1})
+        EXPECT_EQ(fetch(latest(rank)).gang().deadline(), node_is_lost_at + kHour) << rank;
+}
+
+TEST_F(GangShutdown, AGangThatStartsEmptyHasANewTimeLimit) {
+    advance(10 * kSecond);
+    exclude(node_of(latest(0)));
+    end(0, Ending::Shutdown);
+    for (const int64_t rank : {0, 1})
+        EXPECT_EQ(fetch(latest(rank)).gang().deadline(), latest(0).create_time() + kHour) << rank;
 }
 
 TEST_F(GangShutdown, AllRanksResumeWithTheLeader) {

@@ -9,6 +9,7 @@
 #include "model/status.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/run_results.h"
+#include "server-lite/scheduler/reconcile/handover.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server::detail {
@@ -38,9 +39,10 @@ bool awaits_gang_member(const Work& work, const Reconciled& wanted, const std::s
 
 // Returns when the gang's time limit began: now, unless an earlier member carries on the same run.
 int64_t gang_start_time(const Work& work, const std::string& gang) {
+    if (const int64_t resumption = gang_resumption_time(work, gang)) return resumption;
     std::set<std::string_view> replaced;
     for (const auto& alloc : work.out.plan.placements()) replaced.insert(alloc.previous_allocation());
-    int64_t start = work.now;
+    std::optional<int64_t> start;
     for (const auto& record : work.state.job_allocs(work.job->namespace_(), work.job->id())) {
         const auto group = record->alloc.task_group();
         if (record->brief.server_terminal || record->job->create_index() != work.job->create_index() ||
@@ -49,7 +51,7 @@ int64_t gang_start_time(const Work& work, const std::string& gang) {
         const int64_t deadline = record->alloc->gang().deadline();
         const int64_t limit = model::gang_time_limit(*record->job, gang);
         const int64_t began = deadline == 0 || limit == 0 ? record->brief.create_time : deadline - limit;
-        if (began >= start) continue;
+        if (start && began >= *start) continue;
         const bool current = is_of_run(work.state, *work.job, *record);
         const bool same_run = holds_resources(*record)
                                   ? current || model::group_update(*record->job, *work.job, group) !=
@@ -57,7 +59,7 @@ int64_t gang_start_time(const Work& work, const std::string& gang) {
                                   : current && !replaced.contains(record->brief.id);
         if (same_run) start = began;
     }
-    return start;
+    return start.value_or(work.now);
 }
 
 }  // namespace
@@ -90,6 +92,20 @@ bool is_former_gang_member(const model::Job& job, const AllocRecord& record) {
     return failed && job.type() == model::kJobTypeService && record.alloc->next_allocation().empty() &&
            model::recovers_together(*record.job, record.alloc.task_group()) &&
            !model::recovers_together(job, record.alloc.task_group());
+}
+
+int64_t gang_resumption_time(const Work& work, const std::string& gang) {
+    int64_t time = 0;
+    for (const auto& alloc : work.out.plan.placements()) {
+        const auto previous = work.state.alloc(alloc.previous_allocation());
+        if (!previous || !is_in_gang(*work.job, alloc.task_group(), gang) ||
+            !awaits_resumption(work.state, previous))
+            continue;
+        const auto& disconnect = model::find_group(*work.job, alloc.task_group())->disconnect();
+        const bool awaits_node = alloc.node_id() == previous->brief.node_id;
+        time = std::max(time, work.now + (awaits_node ? disconnect.lost_after() : 0));
+    }
+    return time;
 }
 
 void set_gang_deadlines(Work& work) {

@@ -17,9 +17,13 @@ GangEnd gang_end(const Work& work, const Reconciled& wanted, const model::GangPo
 // replacement, if `job` no longer has that gang. It is then replaced on its own.
 bool is_former_gang_member(const model::Job& job, const AllocRecord& record);
 
+// Returns when the gang's new time limit begins if the plan replaces a member that a shutdown has ended, or
+// 0. That is after the longest wait for the member's node, because its peers cannot work without it.
+int64_t gang_resumption_time(const Work& work, const std::string& gang);
+
 // Sets the deadline of the members that the plan places or updates; call it after placing. The time limit
-// counts from the gang's placement. It starts again only if the gang has released all its resources, or a job
-// update replaces all members.
+// counts from the gang's placement. It starts again only if the gang has released all its resources or
+// resumes after a shutdown, or if a job update replaces all members.
 void set_gang_deadlines(Work& work);
 
 }  // namespace drover::server::detail

@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/hardware/constraints.h"
+#include "server-lite/scheduler/reconcile/gang_end.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server::detail {
@@ -65,15 +66,18 @@ void assign_gang_ranks(Work& work, const std::string& gang, const std::vector<st
             *alloc.mutable_gang() = all;
             dealt_with.insert(alloc.id());
         }
+    const bool has_new_deadline = gang_resumption_time(work, gang) != 0;
     for (const auto& record : staying) {
         const auto& alloc = *record->alloc;
         const auto node = work.state.node(alloc.node_id());
         all.set_rank(rank_of(alloc));
         all.set_deadline(alloc.gang().deadline());
+        const bool is_current =
+            !has_new_deadline && google::protobuf::util::MessageDifferencer::Equals(all, alloc.gang());
         // Do not update a member of an older job version, because the in-place update would also change its
         // version. Also skip members on nodes that are not ready, where the update would be rejected.
         if (dealt_with.contains(alloc.id()) || record->job->version() != work.job->version() || !node ||
-            !node_ready(*node) || google::protobuf::util::MessageDifferencer::Equals(all, alloc.gang()))
+            !node_ready(*node) || is_current)
             continue;
         *(*plan.add_updates() = record->alloc.whole()).mutable_gang() = all;
     }
