@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/batch_queue.h"
 
+#include <ranges>
+
 #include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/broker/blocked_evals.h"
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/broker/forecast_changes.h"
 #include "server-lite/scheduler/quota/preempt.h"
-#include "server-lite/scheduler/quota/quota_headroom.h"
+#include "server-lite/scheduler/quota/quota_guarantee.h"
 #include "server-lite/state/accounting.h"
 
 namespace drover::server {
@@ -18,7 +20,7 @@ constexpr int kLaneReservationsMax = 2, kAgedLaneReservationsMax = 8, kReservati
 constexpr int64_t kForecastLifetimeNs = 10 * kMinute;
 // Any number of jobs can have a forecast without a reservation, so a review renews only the oldest.
 constexpr size_t kUnreservedPerReviewMax = 16;
-// A claim can succeed although nothing was freed: a minimum run time ends, or other work starts to borrow.
+// A claim can succeed although nothing was freed, because other work has started to borrow.
 constexpr int64_t kClaimIntervalNs = kMinute;
 // Covered jobs that fit nowhere must not take all turns while capacity is freed again and again.
 constexpr int kFailedClaimsMax = 16;
@@ -87,6 +89,7 @@ void BatchQueue::clear() {
     ranks_.clear();
     attempts_.clear();
     reserving_.clear();
+    deferring_.clear();
     arrivals_.clear();
     current_.reset();
 }
@@ -124,6 +127,9 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     if (had_turn) end_turn();
     order_.add(waiting, waiting.job.get());
     waiting.claim_again_at = now_ + kClaimIntervalNs;
+    if (is_covered(waiting, state))
+        waiting.claim_again_at =
+            std::min(waiting.claim_again_at, next_min_run_time_end(state, *waiting.job, waiting.since, now_));
     const std::string pool = waiting.job ? waiting.job->node_pool() : "";
     waiting.lane = lanes_.try_emplace({id.first, pool, eval->type()}, lanes_.size()).first->second;
     needs_scan_ = true;
@@ -133,8 +139,6 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
         replace_forecast(queued, attempt.forecast);
         queued.basis = forecast_basis(*attempt.forecast, state);
     }
-    if (queued.reserves() && queued.forecast->start() > now_)
-        queued.claim_again_at = std::min(queued.claim_again_at, queued.forecast->start());
     // Skip the events of this call: the job's own reservation never held it back.
     queued.checked = up_to_date ? freed_.epoch() : attempt.epoch;
     return other;
@@ -220,25 +224,57 @@ void BatchQueue::set_forecast(model::Forecast forecast) {
     attempt.forecast = std::make_shared<const model::Forecast>(std::move(forecast));
 }
 
+// Returns true if the job's reservation holds a guarantee that another job of its quota could claim. A
+// borrower that took the reserved capacity would end that hold, and be evicted by the other job at once.
+bool BatchQueue::defers_claim(const Waiting& holder, const State& state) {
+    if (!holder.reserves() || !holder.forecast->holds_guarantee()) return false;
+    const auto could_claim = [&](const Waiting& other) {
+        return &other != &holder && !other.never_fits() &&
+               quota_name_of(state, other.eval->namespace_()) == holder.forecast->quota() &&
+               is_covered(other, state);
+    };
+    return (current_ && could_claim(current_->waiting)) ||
+           std::ranges::any_of(queue_ | std::views::values, could_claim);
+}
+
+// Offers reserved capacity again to the jobs that only a deferred claim has kept off it.
+void BatchQueue::reopen_undeferred(const State& state) {
+    std::erase_if(deferring_, [&](const JobId& id) {
+        const auto* holder = find(id);
+        if (holder && defers_claim(*holder, state)) return false;
+        if (holder && holder->reserves()) reopen(*holder->forecast);
+        return true;
+    });
+}
+
 model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eval, const State& state) {
     model::QueueContext context;
     if (reserving_.empty() || !takes(eval, state)) return context;
     const auto ns = state.namespaces.get(eval.namespace_());
     const bool respects_batch = !is_service(eval) || (ns && ns->runs().queue_gpu_services());
-    // No reservation may hold up the replacements and updates of a service that runs.
-    if (!respects_batch && state.job_of_live_alloc(eval.namespace_(), eval.job_id())) return context;
+    // Waiting work must not hold up the replacements and updates of a service that runs.
+    const bool is_serving = !respects_batch && state.job_of_live_alloc(eval.namespace_(), eval.job_id());
     QueueEntry entry = has_turn(eval.id())
                            ? QueueEntry(current_->waiting)
                            : order_.entry_for(std::make_shared<model::Evaluation>(eval), state, now_);
     if (is_service(eval) && !has_turn(eval.id())) entry.age_level = 0;  // running for long is not waiting
     const QueueRank rank = order_.rank_of(entry);
+    // Two jobs that both defer a claim go by their ranks, or each would wait for the other.
+    const auto* own = find(rank.job);
+    const bool defers_own_claim = own && defers_claim(*own, state);
+    const auto quota = quota_name_of(state, eval.namespace_());
     for (const auto& id : reserving_) {
+        if (id == rank.job) continue;
         const auto& other = *find(id);
-        if (id == rank.job || !(respects_batch || is_service(*other.eval))) continue;
+        const bool is_ahead = order_.rank_of(other) < rank, is_foreign = other.forecast->quota() != quota;
         // Whatever its rank, a covered job would evict the borrowers that it finds there.
-        const bool would_evict =
-            other.forecast->reclaims() && other.forecast->quota() != quota_name_of(state, eval.namespace_());
-        if (would_evict || order_.rank_of(other) < rank) *context.add_reservations() = *other.forecast;
+        bool binds = !is_serving && ((is_foreign && other.forecast->reclaims()) ||
+                                     (is_ahead && (respects_batch || is_service(*other.eval))));
+        if (!binds && is_foreign && (is_ahead || !defers_own_claim) && defers_claim(other, state)) {
+            deferring_.insert(id);
+            binds = true;
+        }
+        if (binds) *context.add_reservations() = *other.forecast;
     }
     return context;
 }
@@ -457,6 +493,7 @@ std::vector<EvalPtr> BatchQueue::next(const State& state, int64_t now) {
     if (review) {
         order_.forget_people();  // some may no longer wait
         for (const auto& [rank, waiting] : queue_) order_.add(waiting, waiting.job.get());
+        reopen_undeferred(state);
         needs_scan_ = needs_scan_ || next_claimant(state);
     }
     if (queue_.empty()) {

@@ -99,6 +99,8 @@ class BatchQueue {
 
     Waiting* find(const JobId& job);
     void drop(const JobId& job);
+    bool defers_claim(const Waiting& holder, const State& state);
+    void reopen_undeferred(const State& state);
     model::QueueContext reservations_before(const model::Evaluation& eval, const State& state);
     bool has_turn(const std::string& eval_id) const {
         return current_ && current_->waiting.eval->id() == eval_id;
@@ -123,6 +125,7 @@ class BatchQueue {
     std::map<JobId, QueueRank> ranks_;
     std::map<JobId, Attempt> attempts_;
     std::set<JobId> reserving_;
+    std::set<JobId> deferring_;    // jobs whose reservations have bound others because of defers_claim()
     std::vector<JobId> outdated_;  // jobs whose forecasts are due for renewal; the last is next
     std::map<std::tuple<std::string, std::string, std::string>, size_t> lanes_;
     QueueOrder order_;

@@ -177,8 +177,9 @@ class Forecaster {
                             !guarantees_.protects(*victims_.of(record));
         const ExpectedEnd end = victim ? ExpectedEnd{now_} : expected_end(*record, now_);
         const int64_t reclaimable_at = min_run_time_end(record);
-        return {now_ < reclaimable_at && reclaimable_at < end.time ? ExpectedEnd{reclaimable_at} : end,
-                record.get()};
+        // Like a time limit, the end of a minimum run time is certain, and so replaces an estimate.
+        const bool is_reclaimed = now_ < reclaimable_at && (end.estimated || reclaimable_at < end.time);
+        return {is_reclaimed ? ExpectedEnd{reclaimable_at} : end, record.get()};
     }
 
     // Returns 0 unless the job could reclaim the allocation's resources after a minimum run time.

@@ -19,6 +19,18 @@ bool is_covered(const State& state, const model::Job& job, const model::Evaluati
     return false;
 }
 
+int64_t next_min_run_time_end(const State& state, const model::Job& job, int64_t waiting_since, int64_t now) {
+    int64_t next = kNeverEnds;
+    state.quotas.each([&](std::string_view name, const auto&) {
+        const int64_t length = quota_limit_in(state, name, job.region()).min_run_time();
+        if (length == 0 || waiting_since + length <= now) return;
+        for (const auto& record : allocs_of_quota(state, name))
+            if (const int64_t end = std::min(record->brief.create_time, waiting_since) + length; end > now)
+                next = std::min(next, end);
+    });
+    return next;
+}
+
 Guarantees::Quota* Guarantees::quota_of(const AllocRecord& record) const {
     const auto name = quota_name_of(state_, record.brief.ns);
     const auto& limit = quota_limit_in(state_, name, job_.region());

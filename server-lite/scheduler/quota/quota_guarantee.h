@@ -18,6 +18,10 @@ namespace drover::server {
 // Returns true if the guarantee covers one of the allocations or gangs that `blocked` waits to place.
 bool is_covered(const State& state, const model::Job& job, const model::Evaluation& blocked);
 
+// Returns the next time after `now` at which a minimum run time stops protecting an allocation from a job
+// that has waited since `waiting_since`, or kNeverEnds.
+int64_t next_min_run_time_end(const State& state, const model::Job& job, int64_t waiting_since, int64_t now);
+
 // Tracks the quotas' usage against their guarantees, while a plan for `job` evicts their allocations.
 class Guarantees {
  public:

@@ -62,7 +62,7 @@ void Client::exit_process(Attempt& attempt, Process& process, int64_t delay, int
     world.after(delay, [this, &attempt, &process, code] {
         if (!process.running) return;
         process.told_to_stop |= shutting_down_ && process.task != "poststop";
-        attempt.met_shutdown |= shutting_down_ && process.task == "main";
+        attempt.met_shutdown |= shutting_down_ && process.task != "poststop";
         ledger.exit(attempt, process, code);
         if (runners.contains(attempt.id)) runners.at(attempt.id)->deliver_exits();
     });

@@ -47,7 +47,7 @@ struct Attempt {
     int64_t restart_began_at = 0;
     int64_t requeued_at = 0;    // when a shutdown last requeued it in place
     bool shut_down = false;     // a shutdown ended it, and its gang is to resume
-    bool met_shutdown = false;  // one stopped its main task, even if a stop or a power loss came in between
+    bool met_shutdown = false;  // one stopped a task, even if a stop or a power loss came in between
     bool setup_failed = false, check_failed = false;  // its node's
     bool was_healthy = false, has_been_healthy = false, stopped_by_hand = false;
     bool displaces_healthy = false;  // an update placed it instead of one that had been healthy
