@@ -259,7 +259,6 @@ model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eva
                            : order_.entry_for(std::make_shared<model::Evaluation>(eval), state, now_);
     if (is_service(eval) && !has_turn(eval.id())) entry.age_level = 0;  // running for long is not waiting
     const QueueRank rank = order_.rank_of(entry);
-    // Two jobs that both defer a claim go by their ranks, or each would wait for the other.
     const auto* own = find(rank.job);
     const bool defers_own_claim = own && defers_claim(*own, state);
     const auto quota = quota_name_of(state, eval.namespace_());
@@ -267,13 +266,17 @@ model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eva
         if (id == rank.job) continue;
         const auto& other = *find(id);
         const bool is_ahead = order_.rank_of(other) < rank, is_foreign = other.forecast->quota() != quota;
-        // Whatever its rank, a covered job would evict the borrowers that it finds there.
-        bool binds = !is_serving && ((is_foreign && other.forecast->reclaims()) ||
-                                     (is_ahead && (respects_batch || is_service(*other.eval))));
-        if (!binds && is_foreign && (is_ahead || !defers_own_claim) && defers_claim(other, state)) {
+        bool binds = is_ahead && !is_serving && (respects_batch || is_service(*other.eval));
+        // A job that defers a claim takes the place of the covered job. This must hold both ways, or two jobs
+        // would wait for each other.
+        if (is_foreign && defers_claim(other, state)) {
             deferring_.insert(id);
-            binds = true;
+            binds = is_ahead || !defers_own_claim;
+        } else if (is_foreign && defers_own_claim) {
+            binds = false;
         }
+        // Whatever its rank, a covered job would evict the borrowers that it finds there.
+        binds = binds || (is_foreign && other.forecast->reclaims() && !is_serving);
         if (binds) *context.add_reservations() = *other.forecast;
     }
     return context;

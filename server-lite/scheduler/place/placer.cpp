@@ -27,6 +27,12 @@ bool has_preference(const PlaceRequest& request, const GroupView& group) {
     return by_job || !request.penalty_nodes.empty() || !request.preferred_node.empty();
 }
 
+bool evicts_service(const PlaceOption& option) {
+    return std::ranges::any_of(option.victims, [](const AllocPtr& victim) {
+        return !victim->brief.server_terminal && standing_of(*victim).kind == WorkKind::Service;
+    });
+}
+
 }  // namespace
 
 Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended, int64_t now,
@@ -51,6 +57,7 @@ std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::Al
     auto option = select_node(request, metric);
     // Guaranteed work takes reserved capacity last, so that a job that fits beside it can still start.
     if (!option && reserved_->override_for(request)) option = select_node(request, metric);
+    if (option && evicts_service(*option)) spare_services(request, *option, metric);
     // An override ends with the first placement that exceeds the guarantee.
     if (option && reserved_->is_overridden() && quota_->claim(request, *option).empty()) {
         reserved_->withhold();
@@ -72,6 +79,17 @@ GroupView& Placer::view(const model::TaskGroup& group) {
 
 std::optional<PlaceOption> Placer::select_node(const PlaceRequest& request, model::AllocationMetric& metric) {
     return selector_->select(request, view(*request.group), metric);
+}
+
+// An evicted replica's replacement would take the reserved capacity, so the claim may as well take it itself.
+void Placer::spare_services(const PlaceRequest& request, PlaceOption& option,
+                            model::AllocationMetric& metric) {
+    if (!reserved_->override_for(request)) return;
+    model::AllocationMetric again;
+    auto other = select_node(request, again);
+    if (!other || evicts_service(*other) || !is_covered(request, *other)) return reserved_->withhold();
+    option = std::move(*other);
+    metric = std::move(again);
 }
 
 // A quota counts each GPU that it has a share of.

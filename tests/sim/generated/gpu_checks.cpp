@@ -26,6 +26,16 @@ bool has_time_limit(const model::Job& job) {
     return job.task_groups(0).max_run_duration() > 0;
 }
 
+bool has_finished(const GpuView& view, const Unit& unit) {
+    const auto record = view.state->alloc(unit.allocs[0]->brief.id);
+    return record && record->brief.client_terminal;
+}
+
+int64_t count_blocked(const GpuView& view, const std::string& team) {
+    return std::ranges::count_if(view.blocked,
+                                 [&](const auto& one) { return one.second->namespace_() == team; });
+}
+
 // What the queue report says about one job.
 struct QueueEntry {
     QueueEntry(const cluster::QueueStatus& queue, const model::Job& job) {
@@ -93,6 +103,9 @@ void GpuChecks::check_change(const GpuView& after) {
     change_at_ = after.time;
     for (const auto& unit : after.units)  // a commit can take long
         if (unit.create_index > before.state->index) change_at_ = std::min(change_at_, unit.placed_at);
+    for (const auto& unit : before.units)
+        if (unit.allocs[0]->brief.client_status == model::kAllocClientRunning && has_finished(after, unit))
+            forget_deferred_claims(before, unit.team());
     for (const auto& unit : before.units)
         if (const auto record = after.state->alloc(unit.allocs[0]->brief.id);
             record && record->alloc->desired_status() == model::kAllocDesiredEvict)
@@ -195,6 +208,14 @@ void GpuChecks::note_passed_over(const GpuView& after, const Unit& placed) {
         passed_over.time = after.time;
         passed_over.jobs.insert(entry.first);
     }
+}
+
+// One waiting job of a team can hold the guarantee, so that another cannot claim it. The end of one of the
+// team's allocations can change that, and the other job's claim is then new.
+void GpuChecks::forget_deferred_claims(const GpuView& view, const std::string& team) {
+    if (count_blocked(view, team) < 2) return;
+    for (auto& [alloc, passed_over] : passed_over_)
+        std::erase_if(passed_over.jobs, [&](const std::string& id) { return namespace_of(id) == team; });
 }
 
 // ---- evictions
@@ -310,12 +331,10 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
     after.state->quotas.each([&](std::string_view, const auto& quota) {
         if (quota->name() != team) left -= after.quota(quota->name()).guarantee;
     });
-    const auto waiting_in_team = std::ranges::count_if(
-        after.blocked, [&](const auto& one) { return one.second->namespace_() == team; });
     const bool has_progressed = std::ranges::any_of(after.units, [&](const Unit& unit) {
         return unit.job().id() == job.id() && unit.create_index > wait.round_index;
     });
-    const bool must_reserve = request.total_gpus() <= left && waiting_in_team <= 2 &&
+    const bool must_reserve = request.total_gpus() <= left && count_blocked(after, team) <= 2 &&
                               after.is_within_limit(request) && after.time > disturbed_at_ + kRecoveryNs &&
                               after.fits_without(request, &Unit::is_batch);
     if (!must_reserve || has_progressed) {
@@ -323,6 +342,10 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
         wait.rounds_lost = 0;
         return;
     }
+    // A job holds its own team's guarantee only once it waits for no other team.
+    const bool may_follow_other_team = std::ranges::any_of(after.blocked, [&](const auto& one) {
+        return one.second->namespace_() != team && one.second->priority() >= job.priority();
+    });
     const auto overtakes = [&](const Unit& unit) {
         const auto& other = unit.job();
         const bool is_later = unit.team() == team && other.submitter() == job.submitter() &&
@@ -330,7 +353,8 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
         const bool is_behind =
             other.priority() < job.priority() || (other.priority() == job.priority() && is_later);
         return unit.create_index > wait.round_index && is_behind && other.type() == model::kJobTypeBatch &&
-               !has_time_limit(other) && (unit.team() == team || after.is_uncovered(unit));
+               !has_time_limit(other) &&
+               ((unit.team() == team && !may_follow_other_team) || after.is_uncovered(unit));
     };
     if (after.fits_without(request, [&](const Unit& unit) { return unit.is_batch() && !overtakes(unit); }))
         return;

@@ -38,6 +38,7 @@ class GpuChecks {
     void check_cards(const GpuView& after, const Unit& placed);
     void check_people(const Unit& placed);
     void note_passed_over(const GpuView& after, const Unit& placed);
+    void forget_deferred_claims(const GpuView& view, const std::string& team);
     void check_eviction(const GpuView& after, const Unit& victim, const AllocRecord& evicted);
     void check_reclaim(const GpuView& after, const Unit& victim, const Unit& claimant);
     void check_victim_order(const GpuView& after, const Unit& victim, const Unit& claimant);
