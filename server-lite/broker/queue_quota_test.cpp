@@ -116,6 +116,7 @@ TEST(GuaranteedWork, AReservationThatItKeepsOverridingLapses) {
     };
     EXPECT_EQ(override_at(1), "no-gpu-1");
     EXPECT_EQ(override_at(2), "no-gpu-2");
+    EXPECT_TRUE(s.entry("gang").description().ends_with("; guaranteed work has postponed it 2 times"));
     EXPECT_EQ(s.entry("gang").reserved_nodes(), 2);
     EXPECT_NE(override_at(3).find("third"), std::string::npos);
     EXPECT_EQ(s.entry("gang").reserved_nodes(), 0);

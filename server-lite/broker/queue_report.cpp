@@ -102,7 +102,8 @@ class QueueReport {
         }
         const std::pair lane(job.namespace_(), job.node_pool());
         if (forecast.outcome() == model::Forecast::FITS && uses_fair_share(*state_)) {
-            if (!forecast.estimated() && !unpredictable_.contains(lane))
+            // A forecast does not know when a node that the job avoids opens again.
+            if (!forecast.estimated() && !unpredictable_.contains(lane) && row.reason() != "failed-node")
                 row.set_expected_start(std::max(now_, forecast.start()));
             if (entry.reserves()) row.set_reserved_nodes(std::ssize(reserved_nodes(forecast)));
             *ahead_.add_reservations() = forecast;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/diagnosis/job_blockers.h"
 
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/diagnosis/job_health.h"
 #include "server-lite/diagnosis/job_waits.h"
@@ -115,6 +116,19 @@ std::optional<JobBlocker> deployment_blocker(const State& state, const JobPtr& j
                           job->version(), fallback, cause, job->id(), good->version()));
 }
 
+std::string describe_capacity_wait(const model::Evaluation& eval, const model::Forecast& forecast) {
+    const bool is_reserved = std::ranges::any_of(eval.failed_tg_allocs(), [](const auto& group) {
+        return std::ranges::count(group.second.shortages(), model::ShortageKind::Reserved,
+                                  model::shortage_kind) > 0;
+    });
+    const std::string cause = is_reserved            ? "the free capacity is reserved for another job"
+                              : forecast.estimated() ? "waiting for jobs that have no max_run_duration"
+                                                     : "waiting for other jobs to end";
+    const auto times = forecast.overrides();
+    if (times == 0) return cause;
+    return fmt::format("{}; guaranteed work has postponed it {} time{}", cause, times, times == 1 ? "" : "s");
+}
+
 }  // namespace
 
 size_t forecasts_per_report(const State& state) {
@@ -154,8 +168,7 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
                       "its reservation has lapsed, because work within a quota's guarantee keeps "
                       "taking the capacity that it needs");
         default:
-            return as("capacity", forecast.estimated() ? "waiting for jobs that have no max_run_duration"
-                                                       : "waiting for other jobs to end");
+            return as("capacity", describe_capacity_wait(eval, forecast));
     }
 }
 

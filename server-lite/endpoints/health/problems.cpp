@@ -248,7 +248,7 @@ void add_avoided_nodes(const State& state, const model::Job& job, TrackedTime& t
     for (const auto& name : names)
         ProblemSubject(out, job).add(
             "node-avoided", kSeverityWarning,
-            fmt::format("The job keeps failing on node {:?}, which gets one index at a "
+            fmt::format("The job has failed on node {:?}, which gets one index at a "
                         "time, after a growing delay. Run on that node: drover doctor",
                         name));
 }

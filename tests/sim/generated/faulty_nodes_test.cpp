@@ -55,7 +55,9 @@ class FaultyNode : public ::testing::Test {
         const auto queue =
             cluster_->servers->call_sync<cluster::QueueResponse>("Queue.List", cluster::QueueRequest());
         for (const auto& job : queue.value().queue().jobs())
-            if (job.job_id() == "a") return job.reason() + ": " + job.description();
+            if (job.job_id() == "a")
+                return job.reason() + ": " + job.description() +
+                       (job.expected_start() ? ", with a start" : "");
         return "";
     }
 
@@ -69,12 +71,20 @@ TEST_F(FaultyNode, ASweepWithOneRetryLosesNoTrial) {
     occupy_first_node(60);
     play("run job=a count=20 memory=450 runs=400 reschedules=1 no-requeue\nwait s=30");
     EXPECT_TRUE(queue_reason().starts_with("failed-node: it failed on node \"n1\"")) << queue_reason();
-    EXPECT_NE(problems().find("node-avoided: The job keeps failing on node \"n1\""), std::string::npos);
+    EXPECT_NE(problems().find("node-avoided: The job has failed on node \"n1\""), std::string::npos);
     play("run job=other memory=1900 runs=4\nwait s=15");
     EXPECT_EQ(cluster_->state()->job("default", "other")->status(), model::kJobStatusDead);
     play("wait s=2200");
     EXPECT_EQ(count("succeeded"), 20);
     EXPECT_LE(attempts_on("n1"), 8);
+}
+
+TEST_F(FaultyNode, AJobThatAvoidsANodeHasNoExpectedStart) {
+    play("cluster nodes=2\nbreak-node node=1");
+    play("run job=busy placement=pinned memory=1900 runs=3000 limit=3600\nwait s=2");
+    play("run job=a memory=450 reschedules=1 limit=60\nwait s=30");
+    EXPECT_TRUE(queue_reason().starts_with("failed-node")) << queue_reason();
+    EXPECT_FALSE(queue_reason().ends_with("with a start")) << queue_reason();
 }
 
 TEST_F(FaultyNode, IndexesThatFailTogetherCountAsOneTrial) {
