@@ -127,6 +127,8 @@ void lapse_if_overridden(const State& state, const model::Job& job, const model:
         forecast.clear_overrides();
         forecast.set_lapsed_until(now + std::clamp(now - queue.waiting_since(), kLapseMinNs, kLapseMaxNs));
     }
+    if (fits_beside_guarantees(state, job, reserved_use(forecast)))  // since nodes have returned, say
+        return forecast.clear_lapsed_until();
     if (later_allocs_with_guarantee(state, job, forecast, queue.waiting_since()).empty()) return;
     forecast.set_outcome(model::Forecast::LAPSED);
     forecast.clear_placements();

@@ -28,6 +28,10 @@ void ReservedCapacity::withhold() {
         if (!node) continue;
         const size_t at = nodes_.index_of(*node);
         const bool outdated = outdated_.erase(at) > 0;
+        const auto is_held_by_team = [&](const model::Forecast* one) {
+            return one->holds_guarantee() && one->quota() == quota_.headroom().name();
+        };
+        if (std::ranges::any_of(on_node, is_held_by_team)) held_by_team_.insert(at);
         if (node->reserved() && !outdated) continue;
         if (node->reserved())
             node->change_usage() = real_usage_.at(at);
@@ -41,14 +45,18 @@ void ReservedCapacity::withhold() {
 
 bool ReservedCapacity::override_for(const PlaceRequest& request) {
     const auto claims = [&](const auto& real) {
-        return !quota_.claim(request, *nodes_[real.first].node).empty();
+        return !held_by_team_.contains(real.first) &&
+               !quota_.claim(request, *nodes_[real.first].node).empty();
     };
     if (std::ranges::none_of(real_usage_, claims)) return false;
-    for (auto& [at, usage] : real_usage_) {
+    for (auto& [at, usage] : std::exchange(real_usage_, {})) {
+        if (held_by_team_.contains(at)) {
+            real_usage_.emplace(at, std::move(usage));
+            continue;
+        }
         nodes_[at].change_usage() = std::move(usage);
         nodes_[at].reserved_from = 0;
     }
-    real_usage_.clear();
     ranker_.invalidate_all();
     overridden_ = true;
     return true;

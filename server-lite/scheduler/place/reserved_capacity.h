@@ -22,7 +22,8 @@ class ReservedCapacity {
     void respect(const Reservations& reservations, RunWindow window);
     // Adds the reservations to the nodes that lack them, or whose share is outdated. Ends an override.
     void withhold();
-    // Undoes withhold() and returns true if the request can claim the guarantee on a reserved node.
+    // Undoes withhold() and returns true if the request can claim the guarantee on a reserved node. Nodes
+    // stay reserved for a job of the same quota that holds the guarantee, because it has the earlier claim.
     bool override_for(const PlaceRequest& request);
     bool is_overridden() const { return overridden_; }
     // Returns true if the job's own stops have changed a reserved node since withhold().
@@ -42,7 +43,7 @@ class ReservedCapacity {
     RunWindow window_;
     // The usage of reserved nodes without their reservations. Stored only if withhold() may be undone.
     std::map<size_t, NodeUsage> real_usage_;
-    std::set<size_t> outdated_;
+    std::set<size_t> outdated_, held_by_team_;
     std::set<std::string> stopped_;  // allocation IDs
     bool overridden_ = false;
 };

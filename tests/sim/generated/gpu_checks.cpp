@@ -31,6 +31,14 @@ bool has_finished(const GpuView& view, const Unit& unit) {
     return record && record->brief.client_terminal;
 }
 
+// Returns true if an update stops allocations of the job. It can then reuse their GPUs.
+bool gives_up_gpus(const GpuView& before, const GpuView& after, const model::Job& job) {
+    return std::ranges::any_of(before.units, [&](const Unit& unit) {
+        const auto record = after.state->alloc(unit.allocs[0]->brief.id);
+        return unit.job().id() == job.id() && record && record->brief.server_terminal;
+    });
+}
+
 int64_t count_blocked(const GpuView& view, const std::string& team) {
     return std::ranges::count_if(view.blocked,
                                  [&](const auto& one) { return one.second->namespace_() == team; });
@@ -114,7 +122,7 @@ void GpuChecks::check_change(const GpuView& after) {
         const bool is_new = unit.create_index > before.state->index;
         if (is_new) check_cards(after, unit);
         if (!is_new || after.time < disturbed_at_ + kRecoveryNs) continue;
-        check_people(unit);
+        if (!gives_up_gpus(before, after, unit.job())) check_people(unit);
         note_passed_over(after, unit);
     }
     for (const auto& [id, request] : after.waiters)
@@ -265,9 +273,10 @@ void GpuChecks::check_reclaim(const GpuView& after, const Unit& victim, const Un
     ledger.check("a reclaim spares system jobs", victim.kind != Unit::Kind::System, detail);
 
     if (victim.team() == claimant.team()) {
-        const int64_t claimed = after.count_gpus([&](const Unit& unit) {
-            return unit.job().id() == job.id() && unit.create_index > history_.back().state->index;
-        });
+        Gpus new_gpus;
+        for (const auto& record : after.state->job_allocs(job.namespace_(), job.id()))
+            if (record->brief.create_index > history_.back().state->index) new_gpus.merge(gpus_of(*record));
+        const int64_t claimed = std::ssize(new_gpus);
         const auto stays_covered = [&](const GpuView& view) {
             const auto* unit = view.unit_of(victim_id);
             return unit && view.is_covered(*unit, claimed);

@@ -170,6 +170,10 @@ int64_t GpuView::count_stopping_gpus(const std::string& team) const {
     return stopping_.contains(team) ? std::ssize(stopping_.at(team)) : 0;
 }
 
+int64_t GpuView::count_kept_gpus(const std::string& team) const {
+    return kept_.contains(team) ? std::ssize(kept_.at(team)) : 0;
+}
+
 int64_t GpuView::count_usable_gpus() const {
     int64_t count = 0;
     for (const auto& open : open_nodes_) count += std::ssize(open.healthy);
@@ -215,14 +219,15 @@ bool GpuView::covers(const GpuRequest& request) const {
     const auto& team = request.job->namespace_();
     const int64_t ahead = count_gpus(
         [&](const Unit& unit) { return unit.team() == team && !(request.is_service() && unit.is_batch()); });
-    return ahead + request.total_gpus() <= quota(team).guarantee;
+    const int64_t kept = request.is_service() ? 0 : count_kept_gpus(team);
+    return ahead + kept + request.total_gpus() <= quota(team).guarantee;
 }
 
 bool GpuView::is_within_limit(const GpuRequest& request) const {
     const auto& team = request.job->namespace_();
     const int64_t used = count_gpus([&](const Unit& unit) { return unit.team() == team; });
-    const int64_t kept = kept_.contains(team) ? std::ssize(kept_.at(team)) : 0;
-    return used + count_stopping_gpus(team) + kept + request.total_gpus() <= quota(team).limit;
+    return used + count_stopping_gpus(team) + count_kept_gpus(team) + request.total_gpus() <=
+           quota(team).limit;
 }
 
 // Returns the number of allocations for which the node has the model, and free CPU and memory.

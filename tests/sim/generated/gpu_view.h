@@ -77,6 +77,7 @@ class GpuView {
     // Returns true if it is covered, and fits the idle GPUs and those that it may reclaim from the selected
     // units at that time.
     bool can_claim(const GpuRequest& request, int64_t now, const UnitFilter& may_take = nullptr) const;
+    int64_t count_kept_gpus(const std::string& team) const;  // for replacements of its replicas
     int64_t count_usable_gpus() const;
 
     StatePtr state;
