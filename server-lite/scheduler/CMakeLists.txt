@@ -3,6 +3,8 @@ drover_server_module(LIBS re2
   SRCS
     drain_plan.cpp
     forecast.cpp
+    forecast_demand.cpp
+    forecast_nodes.cpp
     forecast_quota.cpp
     gang_preferences.cpp
     gang_topology.cpp

@@ -2,15 +2,12 @@
 #include "server-lite/scheduler/forecast.h"
 
 #include <algorithm>
-#include <numeric>
 
 #include "base/clock.h"
 #include "model/gangs.h"
 #include "model/status.h"
+#include "server-lite/scheduler/forecast_nodes.h"
 #include "server-lite/scheduler/forecast_quota.h"
-#include "server-lite/scheduler/hardware/amounts.h"
-#include "server-lite/scheduler/hardware/node_cache.h"
-#include "server-lite/scheduler/node_outlook.h"
 #include "server-lite/scheduler/oversize.h"
 #include "server-lite/scheduler/place/availability.h"
 #include "server-lite/scheduler/place/avoided_nodes.h"
@@ -29,8 +26,8 @@ constexpr int64_t kPinnedMinNs = kHour;
 
 class Forecaster {
  public:
-    Forecaster(const ScheduleInput& input, const model::Job& job)
-        : input_(input), state_(*input.state), queue_(*input.queue), job_(job), now_(input.now) {
+    Forecaster(const ScheduleInput& input, const model::Job& job, const model::Evaluation& failed)
+        : input_(input), state_(*input.state), queue_(*input.queue), job_(job), failed_(failed), now_(input.now), demand_(state_, job, failed) {
         out_.set_namespace_(job.namespace_());
         out_.set_job_id(job.id());
         out_.set_made_at(now_);
@@ -40,27 +37,27 @@ class Forecaster {
         out_.set_lapsed_until(queue_.previous().lapsed_until());
     }
 
-    model::Forecast run(const model::Evaluation& failed) {
-        if (exceeds_quota(failed) || !read_demand(failed)) return out_;
+    model::Forecast run() {
+        if (exceeds_quota(failed_) || demand_.groups.empty()) return out_;
         read_quota();
-        lacks_only_quota_ = waits_for_quota_alone(failed);
-        for (const auto& demand : demands_)
+        lacks_only_quota_ = waits_for_quota_alone(failed_);
+        for (const auto& demand : demand_.steps)
             if (claim_.empty()) claim_ = headroom_.claim(demand);
         if (lacks_only_quota_ && quota_.within_limits_at == kNeverEnds) {
             blame_services();
             return out_;
         }
-        find_candidates();
+        const auto& candidates = nodes_.emplace(input_, demand_).candidates();
         // Estimated ends change as allocations age. Moving to other nodes each time would drain none of them,
         // so such a reservation stays for a while, and twice as long after each move.
         const bool pinned =
             now_ < queue_.previous().pinned_until() &&
-            search(static_cast<size_t>(std::ranges::count(nodes_, true, &Candidate::previous)));
-        const size_t few = std::min(nodes_.size(), kForecastNodes + wanted_);
-        if (!pinned && !search(few) && (few == nodes_.size() || !search(nodes_.size()))) explain_failure();
+            search(static_cast<size_t>(std::ranges::count(candidates, true, &Candidate::previous)));
+        const size_t few = std::min(candidates.size(), kForecastNodes + demand_.allocations);
+        if (!pinned && !search(few) && (few == candidates.size() || !search(candidates.size()))) explain_failure();
         if (out_.outcome() != model::Forecast::FITS) return out_;
         if (!pinned) prefer_own_capacity();
-        note_unavailable_nodes();
+        nodes_->note_unavailable(out_);
         // A namespace at its limit must not hold idle nodes too. Nodes that the job once had to wait for stay
         // reserved, or it could wait for nodes and for quota in turn for ever.
         if (quota_decides_ && reserved_nodes(queue_.previous()).empty())
@@ -76,24 +73,13 @@ class Forecaster {
             out_.set_pinned_until(queue_.previous().pinned_until());
         else if (out_.estimated())
             out_.set_pinned_until(now_ + std::max(kPinnedMinNs, now_ - queue_.waiting_since()));
-        if (is_distant(out_)) leave_nodes_open();
+        if (is_distant(out_)) nodes_->leave_open(out_);
         return out_;
     }
 
  private:
-    using Ending = AllocEnding;
-    struct Candidate {
-        const model::Node* node;
-        const Hardware* hardware;
-        const NodeUsage* usage;
-        bool previous;  // the job's current reservation includes it
-        Availability availability;
-        std::vector<Ending> endings = {};                // earliest first
-        int64_t usable_at = kNeverEnds;                  // a lower bound
-        bool full_now = false;                           // even without reservations
-        std::unique_ptr<NodeOutlook> outlook = nullptr;  // built on first use
-    };
-    using NodeIds = std::set<std::string_view>;
+    using Candidate = ForecastNodes::Candidate;
+    using NodeIds = ForecastNodes::NodeIds;
 
     // Returns true, and settles the outcome, if the job is larger than its whole quota.
     bool exceeds_quota(const model::Evaluation& eval) {
@@ -103,83 +89,14 @@ class Forecaster {
         return true;
     }
 
-    // Finds the smallest step that the job can take: one allocation, or a whole gang.
-    bool read_demand(const model::Evaluation& failed) {
-        std::map<std::string_view, GroupCounts> members;
-        for (const auto& group : job_.task_groups()) {
-            const auto failure = failed.failed_tg_allocs().find(group.name());
-            if (failure == failed.failed_tg_allocs().end()) continue;
-            const auto need = Amounts::needed_by(group);
-            if (groups_.empty()) need_ = need;
-            need_.lower_to(need);
-            groups_.push_back(&group);
-            if (group.gang().empty()) {
-                wanted_ = 1;
-                demands_.push_back({state_, job_, {{&group, 1}}});
-                continue;
-            }
-            const int64_t count = failure->second.coalesced_failures() + 1;
-            gangs_[group.gang()] += static_cast<size_t>(count);
-            members[group.gang()][&group] = count;
-        }
-        for (auto& [name, counts] : members) demands_.push_back({state_, job_, std::move(counts)});
-        for (const auto& [name, size] : gangs_) wanted_ = std::min(wanted_, size);
-        return !groups_.empty();
-    }
-
-    void find_candidates() {
-        std::vector<bool> feasible(cache_->entries.size());
-        for (const auto* group : groups_) {
-            GroupFeasibility feasibility(job_, *group, &state_);
-            const bool by_kind = feasibility.same_for_a_kind();
-            std::vector<std::optional<bool>> kinds(cache_->kinds.size());
-            for (size_t i = 0; i < feasible.size(); ++i) {
-                const auto& node = *cache_->entries[i].node;
-                auto& known = kinds[cache_->entries[i].kind];
-                if (!known || !by_kind)
-                    known =
-                        in_pool(job_, node) && in_datacenters(job_, node) && feasibility.reason(node).empty();
-                if (*known) feasible[i] = true;
-            }
-        }
-        std::set<std::string_view> previous;
-        for (const auto& placed : queue_.previous().placements()) previous.insert(placed.node_id());
-        for (size_t i = 0; i < feasible.size(); ++i) {
-            const auto& entry = cache_->entries[i];
-            if (!feasible[i] || !entry.available.exhausted_by(need_.plain).empty()) continue;
-            const auto availability = availability_of(*entry.node, now_);
-            if (drain_rule_.first_start(availability, now_) == kNeverEnds) continue;
-            // A node that has left without notice looks empty, but may be gone for good.
-            if (availability.assumed && !previous.contains(entry.id)) continue;
-            nodes_.push_back({entry.node.get(), entry.hardware.get(), &state_.usage_of(entry.id),
-                              previous.contains(entry.id), availability});
-        }
-        for (auto& candidate : nodes_) candidate.full_now = is_full_now(candidate);
-        std::ranges::stable_sort(
-            nodes_, {}, [](const Candidate& one) { return std::pair(!one.previous, one.usage->allocs); });
-        for (const auto& reservation : queue_.reservations())
-            for (const auto& placed : reservation.placements())
-                reserved_[placed.node_id()].emplace_back(&reservation, &placed);
-        for (const auto& record : state_.job_allocs(job_.namespace_(), job_.id()))
-            if (holds_resources(*record)) own_nodes_.insert(record->brief.node_id);
-    }
-
-    // Returns true for a running member of a gang that waits. It must stay.
-    bool is_fellow_member(const AllocRecord& record) const {
-        if (record.brief.job_id != job_.id() || record.brief.ns != job_.namespace_()) return false;
-        const auto* group = model::find_group(job_, record.alloc->task_group());
-        return group && gangs_.contains(group->gang()) && !record.brief.server_terminal &&
-               record.job->version() == job_.version();
-    }
-
-    Ending ending_of(const AllocPtr& record) const {
+    ExpectedEnd end_of(const AllocPtr& record) const {
         const bool victim = may_preempt(state_.config(), job_.type()) && is_preemptible(*record, job_) &&
                             !guarantees_.protects(*victims_.of(record));
         const ExpectedEnd end = victim ? ExpectedEnd{now_} : expected_end(*record, now_);
         const int64_t reclaimable_at = min_run_time_end(record);
         // Like a time limit, the end of a minimum run time is certain, and so replaces an estimate.
         const bool is_reclaimed = now_ < reclaimable_at && (end.estimated || reclaimable_at < end.time);
-        return {is_reclaimed ? ExpectedEnd{reclaimable_at} : end, record.get()};
+        return is_reclaimed ? ExpectedEnd{reclaimable_at} : end;
     }
 
     // Returns 0 unless the job could reclaim the allocation's resources after a minimum run time.
@@ -204,95 +121,10 @@ class Forecaster {
 
     void read_quota() {
         if (out_.quota().empty()) return;
-        std::vector<Ending> endings;
+        std::vector<AllocEnding> endings;
         for (const auto& record : allocs_of_quota(state_, out_.quota()))
-            if (!is_fellow_member(*record)) endings.push_back(ending_of(record));
-        quota_ = quota_outlook(headroom_, demands_, std::move(endings), now_);
-    }
-
-    void read_endings(Candidate& candidate) const {
-        state_.allocs.each_in(Allocs::ByNode, candidate.node->id(), [&](const AllocPtr& record) {
-            if (holds_resources(*record) && !is_fellow_member(*record))
-                candidate.endings.push_back(
-                    {end_on_node(*candidate.node, *record, ending_of(record).end), record.get()});
-        });
-        std::ranges::sort(candidate.endings, {}, [](const Ending& one) { return one.end.time; });
-        candidate.outlook.reset();
-    }
-
-    // Returns the end of the last reservation that leaves too little of the node.
-    int64_t reserved_until(const model::Node& node) const {
-        int64_t until = now_;
-        const auto on_node = reserved_.find(node.id());
-        if (on_node == reserved_.end()) return until;
-        for (const auto& [reservation, placed] : on_node->second) {
-            auto rest = Amounts::free_on(node, {});
-            rest.add(*placed, -1);
-            if (!rest.covers(need_) && conflicts(*reservation, node.id(), {now_, out_.time_limit()}))
-                until = std::max(until, expected_end(*reservation).time);
-        }
-        return until;
-    }
-
-    // Returns the time before which the resource totals rule out a start.
-    int64_t lower_bound() {
-        std::vector<int64_t> slots;  // when each further allocation could fit
-        for (auto& candidate : nodes_) {
-            auto free = Amounts::free_on(*candidate.node, *candidate.usage);
-            int64_t time = reserved_until(*candidate.node);
-            auto next = candidate.endings.begin();
-            for (size_t count = 0; count < wanted_;) {
-                if (free.covers(need_, static_cast<int64_t>(count) + 1)) {
-                    time = drain_rule_.first_start(candidate.availability, time);
-                    if (time == kNeverEnds) break;
-                    if (count++ == 0) candidate.usable_at = time;
-                    slots.push_back(time);
-                    continue;
-                }
-                if (next == candidate.endings.end() || next->end.time == kNeverEnds) break;
-                time = std::max(time, next->end.time);
-                free.add(*next++->record->alloc);
-            }
-        }
-        if (slots.size() < wanted_) return kNeverEnds;
-        const auto last = slots.begin() + static_cast<ptrdiff_t>(wanted_) - 1;
-        std::ranges::nth_element(slots, last);
-        return *last;
-    }
-
-    bool is_full_now(const Candidate& candidate) const {
-        auto free = Amounts::free_on(*candidate.node, *candidate.usage);
-        const auto parts = candidate.hardware->free_parts(*candidate.usage);
-        free.device_parts = std::accumulate(parts.begin(), parts.end(), int64_t{0});
-        return !free.covers(need_);
-    }
-
-    const NodeOutlook& outlook_of(Candidate& candidate) {
-        if (!candidate.outlook)
-            candidate.outlook =
-                std::make_unique<NodeOutlook>(*candidate.node, *candidate.hardware, *candidate.usage,
-                                              candidate.endings, reserved_[candidate.node->id()]);
-        return *candidate.outlook;
-    }
-
-    // Returns the nodes whose allocations and reservations affect a start at `time`, or nothing if that start
-    // is impossible. The other nodes are full both now and then.
-    std::optional<NodeIds> relevant_nodes(int64_t time) {
-        // With a quota, the first member that finds a node tells whether the quota is the obstacle.
-        const auto wanted = static_cast<int64_t>(out_.quota().empty() ? wanted_ : 1);
-        int64_t found = own_nodes_.empty() ? 0 : wanted;  // the plan may stop the job's own allocations
-        NodeIds relevant = own_nodes_;
-        for (auto& candidate : nodes_) {
-            if (candidate.usable_at > time && candidate.full_now) continue;
-            if (!drain_rule_.allows(candidate.availability, time)) continue;
-            const auto& outlook = outlook_of(candidate);
-            const int64_t most = std::max<int64_t>(1, wanted - found);
-            int64_t count = 0;
-            while (count < most && outlook.might_fit(need_, count + 1, {time, out_.time_limit()})) ++count;
-            found += count;
-            if (count > 0 || !candidate.full_now) relevant.insert(candidate.node->id());
-        }
-        return found < wanted ? std::nullopt : std::optional(std::move(relevant));
+            if (!demand_.is_fellow_member(*record)) endings.push_back({end_of(record), record.get()});
+        quota_ = quota_outlook(headroom_, demand_.steps, std::move(endings), now_);
     }
 
     // Runs the scheduler as if everything that is expected to end by `time` had ended, except for other
@@ -306,8 +138,8 @@ class Forecaster {
                    std::ranges::all_of(one->placements(), is_left_out, &model::Allocation::node_id);
         });
         FutureStart future{time};
-        for (const auto& candidate : nodes_)
-            if (is_away(candidate) && candidate.availability.away_until <= time)
+        for (const auto& candidate : nodes_->candidates())
+            if (nodes_->is_away(candidate) && candidate.availability.away_until <= time)
                 future.returned_nodes.insert(candidate.node->id());
         ScheduleInput input = input_;
         input.future = &future;
@@ -315,7 +147,7 @@ class Forecaster {
         input.contended = false;
         input.placements_max = 1;  // a gang is still placed whole
         input.prepare = [&](Placer& placer) {
-            for (const auto& candidate : nodes_) {
+            for (const auto& candidate : nodes_->candidates()) {
                 if (std::min(candidate.usable_at, quota_.within_guarantee_at) > time ||
                     is_left_out(candidate.node->id()))
                     continue;
@@ -334,8 +166,8 @@ class Forecaster {
     // Looks for the earliest start, waiting only for allocations on the first `count` candidates. Returns
     // true if the outcome is settled.
     bool search(size_t count) {
-        for (; nodes_read_ < count; ++nodes_read_) read_endings(nodes_[nodes_read_]);
-        const int64_t nodes_at = std::min(lower_bound(), quota_.within_guarantee_at);
+        nodes_->read_endings(count, [this](const AllocPtr& record) { return end_of(record); });
+        const int64_t nodes_at = std::min(nodes_->lower_bound(), quota_.within_guarantee_at);
         std::vector<int64_t> times = {std::max(nodes_at, quota_.within_limits_at)};
         if (times[0] == kNeverEnds) return false;
         quota_decides_ = times[0] > nodes_at || (times[0] == now_ && lacks_only_quota_);
@@ -343,7 +175,7 @@ class Forecaster {
         const auto add = [&](ExpectedEnd end) {
             if (end.time > times[0] && end.time != kNeverEnds) times.push_back(end.time);
         };
-        for (const auto& candidate : nodes_) {
+        for (const auto& candidate : nodes_->candidates()) {
             add({candidate.availability.away_until});
             for (const auto& ending : candidate.endings) add(ending.end);
         }
@@ -378,11 +210,11 @@ class Forecaster {
     }
 
     bool awaits_covered_work() const {
-        const auto is_awaited = [&](const Ending& one) {
+        const auto is_awaited = [&](const AllocEnding& one) {
             return one.end.time > now_ && one.end.time <= out_.start() &&
                    guarantees_.protects(*victims_.of(state_.alloc(one.record->brief.id)));
         };
-        return std::ranges::any_of(nodes_, [&](const Candidate& candidate) {
+        return std::ranges::any_of(nodes_->candidates(), [&](const Candidate& candidate) {
             return reserves_node(out_, candidate.node->id()) &&
                    std::ranges::any_of(candidate.endings, is_awaited);
         });
@@ -393,7 +225,9 @@ class Forecaster {
         std::optional<NodeIds> relevant;
         // Preemption can free capacity on any node.
         if (!headroom_.has_guarantee() && !may_preempt(state_.config(), job_.type())) {
-            relevant = relevant_nodes(time);
+            // With a quota, the first member that finds a node tells whether the quota is the obstacle.
+            const auto wanted = static_cast<int64_t>(out_.quota().empty() ? demand_.allocations : 1);
+            relevant = nodes_->relevant_at(time, wanted);
             if (!relevant) {
                 quota_decides_ = false;
                 return false;
@@ -418,31 +252,16 @@ class Forecaster {
             chosen.insert(alloc.node_id());
             reclaims_ |= !alloc.preempted_allocations().empty();
         }
-        out_.set_estimated(std::ranges::any_of(nodes_, [&](const Candidate& candidate) {
-            return chosen.contains(candidate.node->id()) && relies_on_estimate(candidate, time);
+        out_.set_estimated(std::ranges::any_of(nodes_->candidates(), [&](const Candidate& candidate) {
+            return chosen.contains(candidate.node->id()) && nodes_->relies_on_estimate(candidate, time);
         }));
         if ((quota_decides_ || reclaims_) && quota_relies_on_estimate(time)) out_.set_estimated(true);
         return true;
     }
 
-    bool is_away(const Candidate& candidate) const { return candidate.availability.away_from <= now_; }
-
-    // Names a node whose return decides the start, or that has capacity but drains too soon for the job.
-    void note_unavailable_nodes() {
-        for (const auto& candidate : nodes_) {
-            if (drain_rule_.allows(candidate.availability, now_)) continue;
-            const int64_t back = candidate.availability.away_until;
-            const bool awaited = reserves_node(out_, candidate.node->id());
-            if (awaited && (out_.expires_at() == 0 || back < out_.expires_at())) out_.set_expires_at(back);
-            const bool idles = !is_away(candidate) && !candidate.full_now;
-            if ((awaited && back == out_.start()) || (idles && out_.description().empty()))
-                out_.set_description(describe_outage(*candidate.node, now_));
-        }
-    }
-
     bool quota_relies_on_estimate(int64_t start) const {
         const auto guessed = [&](ExpectedEnd end) { return end.estimated && end.time <= start; };
-        return std::ranges::any_of(quota_.endings, guessed, &Ending::end) ||
+        return std::ranges::any_of(quota_.endings, guessed, &AllocEnding::end) ||
                std::any_of(queue_.reservations().begin(), queue_.reservations().end(), [&](const auto& one) {
                    return one.quota() == out_.quota() && guessed(expected_end(one));
                });
@@ -459,7 +278,7 @@ class Forecaster {
         const auto& previous = queue_.previous();
         if (previous.holds_guarantee() && (out_.start() <= previous.start() || out_.overrides() > 0))
             return true;
-        const auto ends_last = [&](const Ending& one) { return one.end.time == out_.start(); };
+        const auto ends_last = [&](const AllocEnding& one) { return one.end.time == out_.start(); };
         return std::ranges::any_of(quota_.endings, ends_last) &&
                !schedule_at(out_.start(), queue_.waiting_since()).plan.placements().empty();
     }
@@ -470,18 +289,9 @@ class Forecaster {
         if (in_quota) out_.set_description(quota_.shortage);
     }
 
-    bool relies_on_estimate(const Candidate& candidate, int64_t start) const {
-        const auto guessed = [&](ExpectedEnd end) { return end.estimated && end.time <= start; };
-        const auto on_node = reserved_.find(candidate.node->id());
-        return std::ranges::any_of(candidate.endings, guessed, &Ending::end) ||
-               (on_node != reserved_.end() && std::ranges::any_of(on_node->second, [&](const auto& one) {
-                    return guessed(expected_end(*one.first));
-                }));
-    }
-
     // Classifies a job that does not fit even after all batch work has ended.
     void explain_failure() {
-        if (!nodes_.empty()) {
+        if (!nodes_->candidates().empty()) {
             const auto on_empty_nodes = schedule_at(kNeverEnds);
             if (!on_empty_nodes.plan.placements().empty()) return blame_services();
             const auto& failures = on_empty_nodes.eval.failed_tg_allocs();
@@ -495,60 +305,32 @@ class Forecaster {
                     return;
         }
         out_.set_outcome(model::Forecast::NEVER_FITS);
-        if (const auto need = describe_oversize(state_, job_, *groups_.front()); !need.empty())
+        if (const auto need = describe_oversize(state_, job_, *demand_.groups.front()); !need.empty())
             return out_.set_description(fmt::format("no ready node has the {} that it requests", need));
-        const std::string topology = model::gang_policy(job_, groups_.front()->gang()).required_topology();
+        const std::string topology = model::gang_policy(job_, demand_.groups.front()->gang()).required_topology();
         out_.set_description(
-            nodes_.empty() || wanted_ == 1
+            nodes_->candidates().empty() || demand_.allocations == 1
                 ? "no ready, eligible node meets its requirements, even when empty"
                 : fmt::format("the ready, eligible nodes cannot hold its gang of {}{}, even when empty",
-                              wanted_, topology.empty() ? "" : " with one value of " + topology));
-    }
-
-    // Jobs without a time limit cannot backfill, so one allocation that never ends could let a large job keep
-    // them out of an idle cluster. Distant reservations therefore close at most half of the nodes to them.
-    void leave_nodes_open() {
-        std::vector<const Candidate*> own;
-        size_t closed = 0;
-        for (const auto& candidate : nodes_) {
-            const auto& id = candidate.node->id();
-            const auto on_node = reserved_.find(id);
-            if (on_node != reserved_.end() && std::ranges::any_of(on_node->second, [&](const auto& one) {
-                    return is_distant(*one.first) && conflicts(*one.first, id, {});
-                }))
-                ++closed;
-            else if (reserves_node(out_, id))
-                own.push_back(&candidate);
-        }
-        std::ranges::stable_sort(own, std::greater(), &Candidate::usable_at);
-        for (const auto* candidate : own)
-            if (++closed > nodes_.size() / 2) out_.add_open_nodes(candidate->node->id());
+                              demand_.allocations, topology.empty() ? "" : " with one value of " + topology));
     }
 
     const ScheduleInput& input_;
     const State& state_;
     const model::QueueContext& queue_;
     const model::Job& job_;
+    const model::Evaluation& failed_;
     const int64_t now_;
-    const DrainRule drain_rule_{job_, state_.job_allocs(job_.namespace_(), job_.id())};
-    const std::shared_ptr<const NodeCache> cache_ = node_cache_of(state_);
     const Victims victims_{state_};
     const Guarantees guarantees_{state_, job_};
     const QuotaHeadroom headroom_{state_, job_};
-    std::vector<QuotaDemand> demands_;  // the smallest steps that the job can take
-    Claim claim_;                       // of one of them, if the guarantee covers it now
+    const ForecastDemand demand_;
+    Claim claim_;  // of one of its steps, if the guarantee covers it now
     QuotaOutlook quota_;
     bool lacks_only_quota_ = false;                // now
     bool quota_decides_ = false;                   // nodes would be free before the start
     bool reclaims_ = false;                        // the start depends on preempting borrowers
-    std::vector<const model::TaskGroup*> groups_;  // those with unplaced allocations
-    std::map<std::string, size_t> gangs_;          // unplaced members, by gang
-    Amounts need_;                                 // the least that one allocation takes
-    size_t wanted_ = SIZE_MAX;                     // the fewest allocations that can start
-    std::vector<Candidate> nodes_;                 // the current reservation's first, then the emptiest
-    size_t nodes_read_ = 0;
-    std::map<std::string_view, ReservedPlacements> reserved_;  // by earlier jobs, by node ID
-    NodeIds own_nodes_;                                        // where the job has allocations
+    std::optional<ForecastNodes> nodes_;  // read only if the quota allows a start
     model::Forecast out_;
 };
 
@@ -560,7 +342,7 @@ std::string awaited_change(const ScheduleInput& input, const model::Job& job, co
         ScheduleInput then = input;
         then.state = std::make_shared<const State>(std::move(repaired.state));
         then.queue = &alone;
-        const auto forecast = Forecaster(then, job).run(failed);
+        const auto forecast = Forecaster(then, job, failed).run();
         const auto used = std::ranges::find_if(
             repaired.nodes, [&](const NodePtr& node) { return reserves_node(forecast, node->id()); });
         if (forecast.outcome() != outcome && forecast.outcome() != model::Forecast::NEVER_FITS)
@@ -594,7 +376,7 @@ model::Forecast quota_forecast(const model::Evaluation& failed) {
 
 model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
                               const model::Evaluation& failed) {
-    auto forecast = Forecaster(input, job).run(failed);
+    auto forecast = Forecaster(input, job, failed).run();
     if (forecast.outcome() != model::Forecast::NEVER_FITS && forecast.outcome() != model::Forecast::SERVICES)
         return forecast;
     if (!describe_avoidance(failed).empty()) {  // the forecast does not simulate that a node opens again
