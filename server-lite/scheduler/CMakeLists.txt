@@ -60,6 +60,7 @@ drover_server_module(LIBS re2
     reconcile/fallback.cpp
     reconcile/gang_end.cpp
     reconcile/gang_incident.cpp
+    reconcile/gang_members.cpp
     reconcile/gang_ranks.cpp
     reconcile/gang_recovery.cpp
     reconcile/handover.cpp

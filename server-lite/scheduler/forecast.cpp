@@ -27,7 +27,13 @@ constexpr int64_t kPinnedMinNs = kHour;
 class Forecaster {
  public:
     Forecaster(const ScheduleInput& input, const model::Job& job, const model::Evaluation& failed)
-        : input_(input), state_(*input.state), queue_(*input.queue), job_(job), failed_(failed), now_(input.now), demand_(state_, job, failed) {
+        : input_(input),
+          state_(*input.state),
+          queue_(*input.queue),
+          job_(job),
+          failed_(failed),
+          now_(input.now),
+          demand_(state_, job, failed) {
         out_.set_namespace_(job.namespace_());
         out_.set_job_id(job.id());
         out_.set_made_at(now_);
@@ -54,7 +60,8 @@ class Forecaster {
             now_ < queue_.previous().pinned_until() &&
             search(static_cast<size_t>(std::ranges::count(candidates, true, &Candidate::previous)));
         const size_t few = std::min(candidates.size(), kForecastNodes + demand_.allocations);
-        if (!pinned && !search(few) && (few == candidates.size() || !search(candidates.size()))) explain_failure();
+        if (!pinned && !search(few) && (few == candidates.size() || !search(candidates.size())))
+            explain_failure();
         if (out_.outcome() != model::Forecast::FITS) return out_;
         if (!pinned) prefer_own_capacity();
         nodes_->note_unavailable(out_);
@@ -307,7 +314,8 @@ class Forecaster {
         out_.set_outcome(model::Forecast::NEVER_FITS);
         if (const auto need = describe_oversize(state_, job_, *demand_.groups.front()); !need.empty())
             return out_.set_description(fmt::format("no ready node has the {} that it requests", need));
-        const std::string topology = model::gang_policy(job_, demand_.groups.front()->gang()).required_topology();
+        const std::string topology =
+            model::gang_policy(job_, demand_.groups.front()->gang()).required_topology();
         out_.set_description(
             nodes_->candidates().empty() || demand_.allocations == 1
                 ? "no ready, eligible node meets its requirements, even when empty"
@@ -327,9 +335,9 @@ class Forecaster {
     const ForecastDemand demand_;
     Claim claim_;  // of one of its steps, if the guarantee covers it now
     QuotaOutlook quota_;
-    bool lacks_only_quota_ = false;                // now
-    bool quota_decides_ = false;                   // nodes would be free before the start
-    bool reclaims_ = false;                        // the start depends on preempting borrowers
+    bool lacks_only_quota_ = false;       // now
+    bool quota_decides_ = false;          // nodes would be free before the start
+    bool reclaims_ = false;               // the start depends on preempting borrowers
     std::optional<ForecastNodes> nodes_;  // read only if the quota allows a start
     model::Forecast out_;
 };

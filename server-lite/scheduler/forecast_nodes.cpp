@@ -19,8 +19,7 @@ ForecastNodes::ForecastNodes(const ScheduleInput& input, const ForecastDemand& d
             const auto& node = *cache_->entries[i].node;
             auto& known = kinds[cache_->entries[i].kind];
             if (!known || !by_kind)
-                known =
-                    in_pool(job_, node) && in_datacenters(job_, node) && feasibility.reason(node).empty();
+                known = in_pool(job_, node) && in_datacenters(job_, node) && feasibility.reason(node).empty();
             if (*known) feasible[i] = true;
         }
     }
