@@ -24,9 +24,8 @@ GangMembers::GangMembers(Work& work, Reconciled& wanted, PlannedStops& stops, co
 }
 
 StopWish GangMembers::stop_of(const AllocPtr& record, model::StopReason reason) const {
-    const bool lost =
-        is_unreachable(*record) &&
-        !stop_awaits_node(*record, work_.state.node(record->brief.node_id).get(), work_.now);
+    const bool lost = is_unreachable(*record) &&
+                      !stop_awaits_node(*record, work_.state.node(record->brief.node_id).get(), work_.now);
     return {record, reason, std::string(lost ? model::kAllocClientLost : "")};
 }
 
@@ -45,14 +44,15 @@ bool GangMembers::is_forced(const GangMember& member) const {
 
 std::optional<int64_t> GangMembers::retry_time(const GangMember& member) const {
     if (is_forced(member)) return work_.now;
-    if (excused_reschedules_.empty())
-        return reschedule_time(*member.record->alloc, *member.group, work_.now);
+    if (excused_reschedules_.empty()) return reschedule_time(*member.record->alloc, *member.group, work_.now);
     auto alloc = *member.record->alloc;
     remove_reschedules(*alloc.mutable_reschedule_tracker(), excused_reschedules_);
     return reschedule_time(alloc, *member.group, work_.now);
 }
 
-int64_t GangMembers::rank_of(const GangMember& member) const { return &member - members_.data(); }
+int64_t GangMembers::rank_of(const GangMember& member) const {
+    return &member - members_.data();
+}
 
 // Lists the members in rank order, and takes their placements out of the reconciler's result.
 void GangMembers::find(const std::vector<AllocPtr>& allocs) {
@@ -88,8 +88,7 @@ GangMember::Phase GangMembers::phase_of(const GangMember& member) const {
         is_of_run(work_.state, *work_.job, *member.record) || fallback_.applies(*member.group);
     const bool failed = current && alloc.client_status() == model::kAllocClientFailed;
     if (current && work_.job->type() == model::kJobTypeBatch &&
-        alloc.client_status() == model::kAllocClientComplete &&
-        is_complete(attempt_outcome(*member.record)))
+        alloc.client_status() == model::kAllocClientComplete && is_complete(attempt_outcome(*member.record)))
         return GangMember::Complete;
     if (model::server_terminal(alloc)) {
         if (current && model::stop_reason(alloc) == model::STOP_GANG_FAILED) return GangMember::Abandoned;
@@ -166,8 +165,7 @@ const GangMember* GangMembers::not_requeued() const {
     if (is_any_forced()) return nullptr;
     const bool has_failures = std::ranges::count(members_, GangMember::Failed, &GangMember::phase) > 0;
     for (const auto& member : members_) {
-        if (model::allows_requeue(*member.group) || !member.record ||
-            member.phase == GangMember::Complete)
+        if (model::allows_requeue(*member.group) || !member.record || member.phase == GangMember::Complete)
             continue;
         // A member on a disconnected node can return, unless the others have failed without it.
         if (member.phase == GangMember::Running && !(has_failures && is_unreachable(*member.record)))
@@ -197,8 +195,7 @@ const GangMember* GangMembers::out_of_attempts() const {
 
 int64_t GangMembers::missing_since(const GangMember& member) const {
     const auto& record = *member.record;
-    return record.brief.terminal() ? record.brief.modify_time
-                                   : disconnected_since(*record.alloc, work_.now);
+    return record.brief.terminal() ? record.brief.modify_time : disconnected_since(*record.alloc, work_.now);
 }
 
 std::string GangMembers::cause() const {
@@ -247,13 +244,13 @@ int64_t GangMembers::silent_members_lost_at() const {
 }
 
 // Tasks read the address of rank 0 only when they start.
-bool GangMembers::leader_moves() const { return members_[0].phase != GangMember::Running || members_[0].wish; }
+bool GangMembers::leader_moves() const {
+    return members_[0].phase != GangMember::Running || members_[0].wish;
+}
 
 bool GangMembers::restarts_all() const {
     // A member keeps its files only if it is placed together with the one that was shut down.
-    const auto is_bystander = [&](const GangMember& member) {
-        return member.missing() && !resumes(member);
-    };
+    const auto is_bystander = [&](const GangMember& member) { return member.missing() && !resumes(member); };
     // The older members do not accept a replacement. This also ends the incident, and its excuses.
     const auto failed_to_join = [&](const GangMember& member) {
         return member.excused && member.record->brief.create_time >= incident_->time;

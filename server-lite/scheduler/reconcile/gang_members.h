@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The state of each member of a gang, and what follows from it: whether the gang can become whole again, when,
-// and which members restart. gang_recovery.h acts on that. Pure.
+// The state of each member of a gang, and what follows from it: whether the gang can become whole again,
+// when, and which members restart. gang_recovery.h acts on that. Pure.
 #pragma once
 #include "server-lite/scheduler/reconcile/fallback.h"
 #include "server-lite/scheduler/reconcile/gang_incident.h"

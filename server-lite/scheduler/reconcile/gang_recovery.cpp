@@ -17,7 +17,11 @@ class GangRecovery {
  public:
     GangRecovery(Work& work, Reconciled& wanted, PlannedStops& stops, const model::GangPolicy& policy,
                  const std::vector<AllocPtr>& allocs)
-        : work_(work), wanted_(wanted), stops_(stops), policy_(policy), gang_(work, wanted, stops, policy, allocs) {}
+        : work_(work),
+          wanted_(wanted),
+          stops_(stops),
+          policy_(policy),
+          gang_(work, wanted, stops, policy, allocs) {}
 
     std::optional<IncompleteGang> run(GangEnd end) {
         if (members_.empty()) return std::nullopt;
@@ -50,8 +54,8 @@ class GangRecovery {
             if (member.phase == GangMember::Unplaced) continue;
             const bool reported = server::timed_out(*member.record);
             if (timed_out ? !reported : member.phase != GangMember::Complete)
-                stops_.insist(gang_.stop_of(member.record,
-                                      timed_out ? model::STOP_GANG_TIMED_OUT : model::STOP_GANG_COMPLETED));
+                stops_.insist(gang_.stop_of(
+                    member.record, timed_out ? model::STOP_GANG_TIMED_OUT : model::STOP_GANG_COMPLETED));
         }
         work_.notes.push_back(fmt::format("Gang {:?} ended because {}.", policy_.name(),
                                           timed_out ? "it reached its time limit" : "rank 0 succeeded"));
@@ -72,7 +76,8 @@ class GangRecovery {
     IncompleteGang recover() {
         IncompleteGang out{policy_.name(), gang_.cause()};
         for (const auto& member : members_)
-            if (gang_.has_incident() && member.missing() && member.record->brief.stop_reason == model::STOP_GANG_FAILED)
+            if (gang_.has_incident() && member.missing() &&
+                member.record->brief.stop_reason == model::STOP_GANG_FAILED)
                 stops_.revise(member.record, release_reason(member));
         int64_t since = work_.now;
         for (const auto& member : members_)
@@ -121,9 +126,9 @@ class GangRecovery {
             wish.excused_reschedules = gang_.excused_reschedules();
             if (gang_.holds(member))
                 wish.stop = gang_.stop_of(member.record, member.excused     ? model::STOP_GANG_REQUEUED
-                                                   : member.missing() ? model::STOP_RESCHEDULED
-                                                   : member.wish      ? model::STOP_UPDATING
-                                                                      : model::STOP_GANG_RESTARTED);
+                                                         : member.missing() ? model::STOP_RESCHEDULED
+                                                         : member.wish      ? model::STOP_UPDATING
+                                                                            : model::STOP_GANG_RESTARTED);
             placed_.insert(&member);
             wanted_.place.push_back(gang_.fallback().resolve(std::move(wish)));
         }

@@ -352,9 +352,14 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
         return;
     }
     // A job holds its own team's guarantee only once it waits for no other team.
-    const bool may_follow_other_team = std::ranges::any_of(after.blocked, [&](const auto& one) {
+    const auto may_be_ahead = [&](const auto& one) {
         return one.second->namespace_() != team && one.second->priority() >= job.priority();
-    });
+    };
+    const auto is_own_or_borrows = [&](const Unit& unit) {
+        return unit.is_batch() && (unit.team() == team || !after.is_covered(unit));
+    };
+    const bool awaits_other_team =
+        std::ranges::any_of(after.blocked, may_be_ahead) || !after.fits_without(request, is_own_or_borrows);
     const auto overtakes = [&](const Unit& unit) {
         const auto& other = unit.job();
         const bool is_later = unit.team() == team && other.submitter() == job.submitter() &&
@@ -363,7 +368,7 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
             other.priority() < job.priority() || (other.priority() == job.priority() && is_later);
         return unit.create_index > wait.round_index && is_behind && other.type() == model::kJobTypeBatch &&
                !has_time_limit(other) &&
-               ((unit.team() == team && !may_follow_other_team) || after.is_uncovered(unit));
+               ((unit.team() == team && !awaits_other_team) || after.is_uncovered(unit));
     };
     if (after.fits_without(request, [&](const Unit& unit) { return unit.is_batch() && !overtakes(unit); }))
         return;
