@@ -30,8 +30,7 @@ std::string refusal(const State& state, const std::string& node_id, const OnNode
     if (!node_ready(*node)) return "node is not eligible";
     if (node->attributes().contains(model::kNodeCheckFailure)) return "node check failing";
     NodeUsage held = state.usage_of(node_id), placed;
-    if (part.stopped.empty())
-        for (const auto& kept : part.kept) add_usage(held, kept);
+    for (const auto& kept : part.kept) add_usage(held, kept);
     for (const auto& record : part.stopped)
         if (holds_resources(*record)) subtract_usage(held, *record->alloc);
     for (const auto* alloc : part.placed) {
