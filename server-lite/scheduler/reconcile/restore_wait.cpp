@@ -22,6 +22,14 @@ bool was_unplaced(const PlaceWish& wish) {
                               !wish.previous->brief.server_terminal);
 }
 
+// Returns true if the predecessor's node is missing. The lost servers may have replaced that allocation
+// already, and a new successor could not start before the node reports.
+bool predecessor_is_unreported(const State& state, const PlaceWish& wish) {
+    if (!wish.previous || wish.previous->brief.client_terminal) return false;
+    const auto node = state.node(wish.previous->brief.node_id);
+    return node && node->restore().awaited();
+}
+
 // Returns true if a node has reported the last allocation that followed the wish's predecessor.
 bool successor_is_reported(const Work& work, const PlaceWish& wish) {
     return std::ranges::any_of(kept_allocs(work.state, *work.job, wish.name), [&](const KeptOnNode& kept) {
@@ -67,8 +75,9 @@ RestoreWait hold_for_missing_nodes(const Work& work, Reconciled& wanted) {
     for (auto& wish : std::exchange(wanted.place, {})) {
         const bool may_run_unseen = holds_unplaced && was_unplaced(wish);
         if (may_run_unseen) wait.review_at = unplaced_until;
-        const bool held = batch || may_run_unseen || (waiting && successor_is_unreported(work, wish)) ||
-                          volume_may_be_outdated(work, wish);
+        const bool unreported =
+            waiting && (predecessor_is_unreported(work.state, wish) || successor_is_unreported(work, wish));
+        const bool held = batch || may_run_unseen || unreported || volume_may_be_outdated(work, wish);
         // A gang with unreported members looks incomplete, and would be restarted.
         wait.whole_job = wait.whole_job || batch || (held && !wish.group->gang().empty());
         (held ? wait.held : wanted.place).push_back(std::move(wish));
