@@ -57,11 +57,28 @@ bool may_take_disk(const AllocRecord& record) {
     return has_sticky_disk(record) || resumes_as_gang(record);
 }
 
+// Returns the allocation that `record` replaced. A restore drops those that came and went after its snapshot;
+// the snapshot's allocation before them then takes their place.
+AllocPtr predecessor_of(const State& state, const AllocRecord& record) {
+    const auto id = model::wire_text(record.alloc.bytes(), kPreviousLink);
+    if (id.empty()) return nullptr;
+    auto found = state.alloc(id);
+    if (found || record.brief.create_index >= state.restored || !may_take_disk(record) ||
+        has_started_task(record))
+        return found;
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(*record.job), [&](const AllocPtr& other) {
+        if (other->brief.name == record.brief.name &&
+            model::wire_text(other->alloc.bytes(), kNextLink) == record.brief.id)
+            found = other;
+    });
+    return found;
+}
+
 // Returns `record` or its newest predecessor that has started a task, or null if there is none.
 AllocPtr last_attempt(const State& state, AllocPtr record) {
     for (int length = 0; record && length < kChainLengthMax; ++length) {
         if (has_started_task(*record)) return record;
-        record = linked_alloc(state, *record, kPreviousLink);
+        record = predecessor_of(state, *record);
     }
     return nullptr;
 }
@@ -78,7 +95,7 @@ bool resumes_with_files(const State& state, const AllocRecord& record) {
     state.allocs.each_in(Allocs::ByJob, Jobs::key(*record.job), [&](const AllocPtr& member) {
         if (member->brief.create_index != record.brief.create_index || gang_of(*member) != gang_of(record))
             return;
-        const auto previous = last_attempt(state, linked_alloc(state, *member, kPreviousLink));
+        const auto previous = last_attempt(state, predecessor_of(state, *member));
         if (!previous) return;
         has_moved = has_moved || previous->brief.node_id != member->brief.node_id;
         follows_shutdown = follows_shutdown || awaits_resumption(state, previous);
@@ -121,6 +138,8 @@ void add_offered_disks(const State& state, const AllocRecord& record, const Allo
         if (out.predecessors_size() >= kChainLengthMax) return;
         if (model::runs_on_every_node(record.job->type()) && disk.node->id() != record.brief.node_id)
             continue;
+        if (std::ranges::count(out.predecessors(), disk.alloc->id(), &model::Handover::Predecessor::alloc_id))
+            continue;
         model::Allocation kept;
         kept.set_id(disk.alloc->id());
         kept.set_node_id(disk.node->id());
@@ -162,7 +181,7 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
         return record.brief.stop_reason == model::STOP_INDEX_FINISHED || delays_successor(state, other, now);
     };
     model::Handover out;
-    auto previous = record.brief.client_terminal ? nullptr : linked_alloc(state, record, kPreviousLink);
+    auto previous = record.brief.client_terminal ? nullptr : predecessor_of(state, record);
     if (!previous) add_offered_disks(state, record, nullptr, out);
     if (!record.brief.terminal() && has_gang_deadline(record) && !has_started_task(record))
         out.set_age_ns(now - record.brief.create_time);
@@ -179,7 +198,10 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
                 model::runs_to_completion(record.job->type()))
                 predecessor.set_stopping(waits_for(*previous));
         }
-        previous = has_started_task(*previous) ? nullptr : linked_alloc(state, *previous, kPreviousLink);
+        if (has_started_task(*previous)) break;
+        previous = predecessor_of(state, *previous);
+        // None of the chain has started, so none has taken the disks that a restore left.
+        if (!previous) add_offered_disks(state, record, nullptr, out);
     }
     if ((record.brief.client_status == model::kAllocClientPending ||
          record.brief.client_status == model::kAllocClientUnknown) &&
