@@ -70,6 +70,8 @@ enum class Feature : uint8_t {
     NodeFaults = 5,    // allocations record that their failure was the fault of their node
     GangWarnings = 5,  // members record the default preferences that their gang does not meet
     UserAccounts = 5,  // usage accounts for each submitter
+
+    PendingServices = 5,  // a service that waits for a dependency is pending, even if it has run before
 };
 
 constexpr uint32_t level_of(Feature feature) {

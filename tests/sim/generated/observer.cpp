@@ -48,10 +48,7 @@ void check_waiting_service(Ledger& ledger, const State& state, const model::Job&
         model::dependencies_status(state.summary(job.namespace_(), job.id()).get()) !=
             model::kDependencyWaiting)
         return;
-    const bool was_placed = std::ranges::any_of(
-        state.job_allocs(job.namespace_(), job.id()),
-        [&](const AllocPtr& record) { return record->job->create_index() == job.create_index(); });
-    ledger.check("a waiting job is not dead", was_placed || job.status() != model::kJobStatusDead, job.id());
+    ledger.check("a waiting job is not dead", job.status() != model::kJobStatusDead, job.id());
 }
 
 // `previous` is the state of the allocation's predecessor before the placement, or null.
