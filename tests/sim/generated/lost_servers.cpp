@@ -28,6 +28,19 @@ bool snapshot_wants(const State& saved, const AllocRecord& record) {
            std::ranges::none_of(job->constraints(), avoids_node);
 }
 
+// Returns true if the new servers did not wait for the allocation's node, which has not reported yet or did
+// so only after a replacement was placed.
+bool was_not_awaited(const State& saved, const State& state, const Attempt& attempt) {
+    const auto& alloc = *attempt.alloc;
+    if (!is_cut_off(saved.node(alloc.node_id()).get())) return false;
+    const auto node = state.node(alloc.node_id());
+    const auto replaces = [&](const AllocPtr& other) {
+        return other->brief.name == alloc.name() && other->brief.create_index > state.restored;
+    };
+    return !node || node->restore().reported_index() != state.restored ||
+           std::ranges::any_of(state.job_allocs(alloc.namespace_(), alloc.job_id()), replaces);
+}
+
 }  // namespace
 
 void Observer::check_run_numbers(const model::Job& job) {
@@ -67,7 +80,8 @@ bool User::lose_servers() {
     cluster_.wait(10);
     for (const auto* attempt : wanted)
         ledger_.check("a restore keeps the tasks that its snapshot wants",
-                      cluster_.state()->alloc(attempt->id) || attempt->has_failed_process(),
+                      cluster_.state()->alloc(attempt->id) || attempt->has_failed_process() ||
+                          was_not_awaited(*snapshot_, *cluster_.state(), *attempt),
                       describe(*attempt));
     return true;
 }
