@@ -472,16 +472,20 @@ EvalPtr BatchQueue::refresh(const State& state) {
 
 bool BatchQueue::holds_back(const EvalPtr& arrival) {
     const auto& trigger = arrival->triggered_by();
-    const bool is_new_batch =
-        arrival->type() == model::kJobTypeBatch &&
-        (trigger == model::kTriggerJobRegister || trigger == model::kTriggerPeriodicJob ||
-         trigger == model::kTriggerArrayProgress);
-    if (!is_new_batch && arrival->type() != model::kJobTypeSysBatch) return false;
+    const bool is_batch = arrival->type() == model::kJobTypeBatch;
+    if (!is_batch && arrival->type() != model::kJobTypeSysBatch) return false;
     const std::lock_guard lock(mutex_);
     if (!current_) return false;
+    if (is_batch) {
+        const bool brings_new_work = trigger == model::kTriggerJobRegister ||
+                                     trigger == model::kTriggerPeriodicJob ||
+                                     trigger == model::kTriggerArrayProgress;
+        // The end of a stopped allocation must not let a waiting job pass those ahead of it.
+        const bool would_jump_queue = trigger == model::kTriggerAllocStop && find(queued_job_id(*arrival));
+        if (!brings_new_work && !would_jump_queue) return false;
+    }
     // A sysbatch job is not in the queue, but a covered job would evict it like any other borrower.
-    if (!current_->claims && (!is_new_batch || arrival->priority() > current_->waiting.priority))
-        return false;
+    if (!current_->claims && (!is_batch || arrival->priority() > current_->waiting.priority)) return false;
     arrivals_.push_back(arrival);
     return true;
 }
