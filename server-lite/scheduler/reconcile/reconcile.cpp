@@ -373,14 +373,24 @@ class Reconciler {
     void stop_beyond_count(Group& of) {
         Sorted& s = of.sorted;
         if (fallback_.applies(of.group)) return;
-        for (auto* set : {&s.keep, &s.migrate, &s.again, &s.lost, &s.away, &s.absent})
+        const auto sets = {&s.keep, &s.migrate, &s.again, &s.lost, &s.away, &s.absent};
+        const auto may_stay = [&](const AllocRecord& record, int64_t index) {
+            return index < of.count ||
+                   (!batch_ && index >= model::find_group(*record.job, of.group.name())->count() &&
+                    !rollout_.placed_as_canary(record));
+        };
+        std::set<int64_t> staying;
+        for (const auto* set : sets)
+            for (const auto& [id, record] : *set)
+                if (const int64_t index = model::alloc_index(record->brief.name); may_stay(*record, index))
+                    staying.insert(index);
+        while (std::ssize(staying) > of.count && *staying.rbegin() >= of.count)
+            staying.erase(*staying.rbegin());
+        for (auto* set : sets)
             std::erase_if(*set, [&](const auto& entry) {
                 const auto& record = entry.second;
                 const int64_t index = model::alloc_index(record->brief.name);
-                if (index < of.count ||
-                    (!batch_ && index >= model::find_group(*record->job, of.group.name())->count() &&
-                     !rollout_.placed_as_canary(*record)))
-                    return false;
+                if (may_stay(*record, index) && staying.contains(index)) return false;
                 stop(record, model::STOP_NOT_NEEDED, set == &s.lost);
                 return true;
             });
