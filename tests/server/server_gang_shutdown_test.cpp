@@ -184,6 +184,30 @@ TEST_F(GangShutdown, ARankThatMissesItsPeerUsesNoAttempt) {
     EXPECT_EQ(ranks(), "resumes, resumes");
 }
 
+TEST_F(GangShutdown, ARankMayFailAfterItsPeerHasResumed) {
+    end(1, Ending::Shutdown);
+    start_all();
+    advance(kSecond);
+    end(0, Ending::Crash);
+    EXPECT_EQ(ranks(), "resumes, resumes");
+}
+
+TEST_F(GangShutdown, ARankThatRestartsBeforeItsPeerIsBackUsesNoAttempt) {
+    end(0, Ending::Shutdown);
+    for (int i = 0; i < 2; ++i) {
+        end(1, Ending::Crash);
+        ASSERT_EQ(ranks(), "resumes, resumes") << i;
+    }
+}
+
+TEST_F(GangShutdown, APowerLossAfterAResumptionKeepsNoFiles) {
+    end(1, Ending::Shutdown);
+    start_all();
+    advance(kSecond);
+    end(0, Ending::PowerLoss);
+    EXPECT_EQ(ranks(), "starts empty, starts empty");
+}
+
 TEST_F(GangShutdown, ARankMayFailBeforeThePeerThatIsShutDownHasExited) {
     for (const int64_t rank : {0, 1}) {
         begin_shutdown(rank);
@@ -214,6 +238,9 @@ TEST_F(GangShutdown, ShutdownsAreNotCountedLikeDeviceFaults) {
         ASSERT_EQ(ranks(), "resumes, resumes") << i;
         start_all();
     }
+    end(0, Ending::Crash);
+    ASSERT_EQ(ranks(), "resumes, resumes") << "the last shutdown excuses one restart";
+    start_all();
     end(0, Ending::Crash);
     EXPECT_EQ(ranks(), "failed, running");
 }

@@ -6,6 +6,7 @@
 #include "model/interruption.h"
 #include "model/status.h"
 #include "server-lite/runs/run_slots.h"
+#include "server-lite/scheduler/reconcile/handover.h"
 
 namespace drover::server {
 namespace {
@@ -106,6 +107,11 @@ std::optional<GangIncident> find_gang_incident(const State& state, std::span<con
         if (const auto previous = state.alloc(record->alloc->previous_allocation());
             previous && joined_running_gang)
             time = std::max(time, interruption_time(state, *previous, record->brief.create_time));
+        // After a shutdown, its peers restart before its node is back, and may give up waiting for it.
+        const bool fails_to_start =
+            record->brief.client_status == model::kAllocClientFailed && last_start_time(*record) == 0;
+        if (!fails_to_start && follows_shutdown(state, *record))
+            time = std::max(time, record->brief.create_time);
         if (time > latest.time) latest = {rank, time};
     }
     if (latest.time == 0 || *first_failure - latest.time > kPeerTimeoutMax) return std::nullopt;

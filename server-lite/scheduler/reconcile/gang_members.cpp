@@ -112,7 +112,12 @@ bool GangMembers::resumes(const GangMember& member) const {
 }
 
 bool GangMembers::is_resuming() const {
-    return std::ranges::any_of(members_, [&](const GangMember& member) { return resumes(member); });
+    if (std::ranges::any_of(members_, [&](const GangMember& member) { return resumes(member); })) return true;
+    // A peer can notice the shutdown only after the member is back.
+    std::vector<AllocPtr> records;
+    for (const auto& member : members_)
+        if (member.record) records.push_back(member.record);
+    return std::ranges::any_of(members_, &GangMember::excused) && is_resumed_gang(work_.state, records);
 }
 
 const GangMember* GangMembers::shutting_down() const {

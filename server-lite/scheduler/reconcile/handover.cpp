@@ -91,16 +91,24 @@ bool resumes_with_files(const State& state, const AllocRecord& record) {
         const auto* group = model::find_group(*record.job, member.alloc.task_group());
         return group ? std::string_view(group->gang()) : std::string_view();
     };
-    bool follows_shutdown = false, has_moved = false;
+    bool was_shut_down = false, has_moved = false;
+    std::vector<AllocPtr> attempts;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(*record.job), [&](const AllocPtr& member) {
         if (member->brief.create_index != record.brief.create_index || gang_of(*member) != gang_of(record))
             return;
         const auto previous = last_attempt(state, predecessor_of(state, *member));
         if (!previous) return;
         has_moved = has_moved || previous->brief.node_id != member->brief.node_id;
-        follows_shutdown = follows_shutdown || awaits_resumption(state, previous);
+        was_shut_down = was_shut_down || awaits_resumption(state, previous);
+        attempts.push_back(previous);
     });
-    return follows_shutdown && !has_moved;
+    // A peer can fail as a result of the shutdown after its victim has resumed. It then uses no attempt.
+    const auto is_excused = [](const AllocPtr& one) {
+        return one->brief.client_status == model::kAllocClientFailed &&
+               one->brief.stop_reason == model::STOP_GANG_REQUEUED;
+    };
+    return !has_moved &&
+           (was_shut_down || (std::ranges::any_of(attempts, is_excused) && is_resumed_gang(state, attempts)));
 }
 
 model::Handover::Predecessor describe_predecessor(const State& state, const AllocRecord& previous,
@@ -220,6 +228,20 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
 bool awaits_resumption(const State& state, const AllocPtr& record) {
     const auto attempt = resumes_as_gang(*record) ? last_attempt(state, record) : nullptr;
     return attempt && model::is_shut_down(attempt->alloc.without(kAllocMetrics | kAllocResources));
+}
+
+bool follows_shutdown(const State& state, const AllocRecord& record) {
+    const auto previous = predecessor_of(state, record);
+    return previous && awaits_resumption(state, previous);
+}
+
+bool is_resumed_gang(const State& state, std::span<const AllocPtr> members) {
+    const auto is_interrupted = [](const AllocPtr& member) {
+        return member->brief.client_status == model::kAllocClientLost ||
+               model::ended_by_interruption(member->alloc.without(kAllocMetrics | kAllocResources));
+    };
+    return std::ranges::none_of(members, is_interrupted) &&
+           std::ranges::any_of(members, [&](const AllocPtr& one) { return follows_shutdown(state, *one); });
 }
 
 void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan) {

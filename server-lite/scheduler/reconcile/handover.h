@@ -3,6 +3,8 @@
 // disk (the handover). These functions work that out from the chain of replacements, for responses to clients
 // and for garbage collection. Pure.
 #pragma once
+#include <span>
+
 #include "proto/raft/command.pb.h"
 #include "server-lite/state/state.h"
 
@@ -15,6 +17,10 @@ model::Handover handover_of(const State& state, const AllocRecord& record, int64
 // Returns true if the gang member's last attempt ends in an orderly shutdown, and the gang is to resume with
 // its files. That attempt is `record`, or its newest predecessor that has started a task.
 bool awaits_resumption(const State& state, const AllocPtr& record);
+// Returns true if the allocation replaces such a member.
+bool follows_shutdown(const State& state, const AllocRecord& record);
+// Returns true if one of a gang's `members` does, and none has had another fault of its node or device since.
+bool is_resumed_gang(const State& state, std::span<const AllocPtr> members);
 
 // Makes the plan's placements wait for all other allocations of their indexes that are stopping.
 void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan);
