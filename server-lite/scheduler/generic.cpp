@@ -24,6 +24,7 @@ namespace {
 
 // The most trial placements that a gang's default preferences may cost. The first one usually succeeds.
 constexpr size_t kPreferenceTrialsMax = 4;
+constexpr size_t kPeerDomainsMax = 4;
 
 // Nodes on which a replacement had better not run again.
 std::set<std::string> penalty_nodes(const PlaceWish& wish) {
@@ -205,13 +206,19 @@ class Placements {
         std::string within;
         const GangPreferences preferences(work_, gang);
         const auto start = mark_plan();
-        for (const auto& domain : gang_domains(work_, policy, wishes)) {
+        const auto domains = gang_domains(work_, policy, wishes);
+        for (size_t at = 0; at < domains.size(); ++at) {
+            const auto& domain = domains[at];
             within = domain.attribute.empty() ? "" : " within one " + domain.attribute;
             placers_.confine(domain.nodes, within.empty() ? "" : "gang " + gang + within);
             placed = try_gang(wishes, domain.may_preempt);
             if (placed < wishes.size()) continue;
-            if (preferences.unmet() != 0 && may_place_anew(wishes, start))
-                improve_gang(gang, preferences, wishes, domain, start);
+            // Other domains of the same level satisfy the gang's topology just as well.
+            for (const auto& peer :
+                 std::span(domains).subspan(at, std::min(domains.size() - at, kPeerDomainsMax)))
+                if (peer.attribute == domain.attribute && preferences.unmet() != 0 &&
+                    may_place_anew(wishes, start))
+                    improve_gang(gang, preferences, wishes, peer, start);
             break;
         }
         placers_.confine({}, "");
