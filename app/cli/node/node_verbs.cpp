@@ -3,6 +3,7 @@
 #include <thread>
 
 #include "base/clock.h"
+#include "cli/framework/day_duration.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/node/drain_preview.h"
 #include "cli/node/node_self.h"
@@ -156,10 +157,11 @@ Result<int64_t> parse_drain_start(const std::string& text, int64_t now) {
     const auto date = text.substr(0, std::string_view("YYYY-MM-DD").size());
     const bool date_exists = format_rfc3339(parse_rfc3339(date + "T00:00:00Z").value_or(0)).starts_with(date);
     if (const auto time = parse_rfc3339(text); time && *time > 0 && date_exists) return *time;
-    if (const auto delay = parse_duration(text); delay && *delay > 0 && *delay < INT64_MAX - now)
-        return (now + *delay) / kSecond * kSecond;
+    if (const int64_t delay = parse_duration_with_days(text); delay > 0 && delay < INT64_MAX - now)
+        return (now + delay) / kSecond * kSecond;
     return make_error(Code::InvalidArgument,
-                      "-at must be a time as YYYY-MM-DDTHH:MM:SSZ or a duration such as 8h, not {:?}", text);
+                      "-at must be a time as YYYY-MM-DDTHH:MM:SSZ or a duration such as 8h or 2d, not {:?}",
+                      text);
 }
 
 int node_drain(Invocation& in) {
@@ -174,7 +176,10 @@ int node_drain(Invocation& in) {
         return fail_text(in, "-deadline must be positive. To drain immediately, use -force");
     if ((in.given("at") || in.given("for")) && !in.on("enable"))
         return usage_error(in, "-at and -for need -enable");
-    if (in.given("for") && in.number("for") <= 0) return fail_text(in, "-for must be positive");
+    const int64_t length = parse_duration_with_days(in.text("for"));
+    if (in.given("for") && length <= 0)
+        return fail_text(
+            in, fmt::format("-for must be a positive duration such as 8h or 2d, not {:?}", in.text("for")));
     const auto start = in.given("at") ? parse_drain_start(in.text("at"), in.io.clock()) : Result<int64_t>(0);
     if (!start) return fail_text(in, start.error().message());
     auto client = make_client(in);
@@ -212,7 +217,7 @@ int node_drain(Invocation& in) {
         (*request.mutable_meta())[item.substr(0, equals)] = item.substr(equals + 1);
     }
     request.set_start_at(*start);
-    if (in.given("for")) request.set_duration(in.number("for"));
+    if (in.given("for")) request.set_duration(length);
     if (const auto known = client->check_agent_knows(request); !known)
         return fail(in, "Error updating drain specification: {}", known.error());
     auto sent = client->put(fmt::format("/v1/node/{}/drain", *id), model::json::encode(request));
@@ -242,7 +247,7 @@ std::vector<Command> node_commands() {
                    kSelf,
                    kYes,
                    {"at", kText, "Announce the drain for this RFC 3339 time, or this long from now."},
-                   {"for", kDuration, "How long the node is expected to be out of service."},
+                   {"for", kText, "How long the node is expected to be out of service."},
                    {"deadline", kDuration, "Stop the remaining allocations after this time.", "1h"},
                    {"force", kBool, "Stop all allocations immediately."},
                    {"no-deadline", kBool, "Wait indefinitely for allocations to migrate."},

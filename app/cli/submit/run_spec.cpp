@@ -13,6 +13,7 @@
 #include "base/number_list.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "cli/framework/day_duration.h"
 #include "cli/framework/own_task.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/submit/workspace.h"
@@ -221,12 +222,7 @@ std::string default_run_name(const std::vector<std::string>& command) {
 // Parses a duration that may begin with days, as in 1d12h, or has one of Slurm's formats. Returns 0 on error.
 int64_t parse_time_limit(const std::string& text) {
     if (text.find_first_not_of("0123456789:-") == std::string::npos) return parse_slurm_time(text);
-    const size_t d = text.find('d');
-    if (d == std::string::npos) return parse_duration(text).value_or(0);
-    const int64_t day_hours = parse_duration(text.substr(0, d) + "h").value_or(-1);
-    const int64_t rest = d + 1 == text.size() ? 0 : parse_duration(text.substr(d + 1)).value_or(-1);
-    const bool valid = parse_double(text.substr(0, d)) && day_hours >= 0 && rest >= 0;
-    return valid && day_hours <= (INT64_MAX - rest) / 24 ? 24 * day_hours + rest : 0;
+    return parse_duration_with_days(text);
 }
 
 std::string local_login_name() {
