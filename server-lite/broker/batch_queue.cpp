@@ -89,7 +89,7 @@ void BatchQueue::clear() {
     ranks_.clear();
     attempts_.clear();
     reserving_.clear();
-    deferring_.clear();
+    promoted_.clear();
     arrivals_.clear();
     current_.reset();
 }
@@ -118,18 +118,23 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     }
     const Attempt attempt = attempts_[id];
     const bool up_to_date = attempt.epoch == freed_.epoch();
-    if (auto* before = find(id); before && before->forecast && before->since == waiting.since &&
-                                 before->submitted == waiting.submitted) {
+    auto* before = find(id);
+    const bool continues = before && before->since == waiting.since && before->submitted == waiting.submitted;
+    if (continues && before->forecast) {
         waiting.forecast = std::move(before->forecast);
         waiting.basis = before->basis;
     }
+    if (is_covered(waiting, state))
+        waiting.covered_since = !continues                   ? waiting.since
+                                : before->covered_since != 0 ? before->covered_since
+                                                             : now_;
     drop(id);
     if (had_turn) end_turn();
     order_.add(waiting, waiting.job.get());
     waiting.claim_again_at = now_ + kClaimIntervalNs;
-    if (is_covered(waiting, state))
-        waiting.claim_again_at =
-            std::min(waiting.claim_again_at, next_min_run_time_end(state, *waiting.job, waiting.since, now_));
+    if (waiting.covered_since != 0)
+        waiting.claim_again_at = std::min(
+            waiting.claim_again_at, next_min_run_time_end(state, *waiting.job, waiting.covered_since, now_));
     const std::string pool = waiting.job ? waiting.job->node_pool() : "";
     waiting.lane = lanes_.try_emplace({id.first, pool, eval->type()}, lanes_.size()).first->second;
     needs_scan_ = true;
@@ -237,16 +242,23 @@ bool BatchQueue::defers_claim(const Waiting& holder, const State& state) {
            std::ranges::any_of(queue_ | std::views::values, could_claim);
 }
 
-// Offers reserved capacity again to the jobs that only a deferred claim has kept off it.
-void BatchQueue::reopen_undeferred(const State& state) {
-    std::erase_if(deferring_, [&](const JobId& id) {
-        const auto* holder = find(id);
-        if (holder && defers_claim(*holder, state)) return false;
+BatchQueue::Precedence BatchQueue::precedence_of(const Waiting* waiting, const State& state) {
+    if (!waiting || state.quotas.empty()) return {};
+    return {is_covered(*waiting, state), defers_claim(*waiting, state)};
+}
+
+// Offers reserved capacity again to the jobs that a reservation from further back no longer binds.
+void BatchQueue::reopen_demoted(const State& state) {
+    std::erase_if(promoted_, [&](const auto& one) {
+        const auto* holder = find(one.first);
+        if (holder && precedence_of(holder, state) == one.second) return false;
         if (holder && holder->reserves()) reopen(*holder->forecast);
         return true;
     });
 }
 
+// A reservation binds the jobs behind its own in the queue, except where a guarantee decides. Each exception
+// applies in both directions, or two jobs would wait for each other.
 model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eval, const State& state) {
     model::QueueContext context;
     if (reserving_.empty() || !takes(eval, state)) return context;
@@ -259,24 +271,32 @@ model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eva
                            : order_.entry_for(std::make_shared<model::Evaluation>(eval), state, now_);
     if (is_service(eval) && !has_turn(eval.id())) entry.age_level = 0;  // running for long is not waiting
     const QueueRank rank = order_.rank_of(entry);
-    const auto* own = find(rank.job);
-    const bool defers_own_claim = own && defers_claim(*own, state);
+    const Precedence own = precedence_of(find(rank.job), state);
     const auto quota = quota_name_of(state, eval.namespace_());
     for (const auto& id : reserving_) {
         if (id == rank.job) continue;
         const auto& other = *find(id);
-        const bool is_ahead = order_.rank_of(other) < rank, is_foreign = other.forecast->quota() != quota;
-        bool binds = is_ahead && !is_serving && (respects_batch || is_service(*other.eval));
-        // A job that defers a claim takes the place of the covered job. This must hold both ways, or two jobs
-        // would wait for each other.
-        if (is_foreign && defers_claim(other, state)) {
-            deferring_.insert(id);
-            binds = is_ahead || !defers_own_claim;
-        } else if (is_foreign && defers_own_claim) {
-            binds = false;
+        const Precedence theirs = precedence_of(&other, state);
+        if (theirs != Precedence()) promoted_[id] = theirs;
+        const bool is_ahead = order_.rank_of(other) < rank;
+        const bool respected = !is_serving && (respects_batch || is_service(*other.eval));
+        bool binds = is_ahead && respected;
+        if (other.forecast->quota() == quota) {
+            // A team's guarantee is for its services first, but does not overrule its priorities.
+            if (is_service(*other.eval) && !is_service(eval) && theirs.covered &&
+                other.priority >= entry.priority)
+                binds = true;
+            if (is_service(eval) && !is_service(*other.eval) && own.covered &&
+                entry.priority >= other.priority)
+                binds = false;
+        } else {
+            // A job that defers a claim takes the place of the covered job.
+            if (theirs.defers_claim || own.defers_claim)
+                binds = theirs.defers_claim && (is_ahead || !own.defers_claim);
+            // Whatever its rank, a covered job would evict the borrowers that it finds there. It overrides
+            // their reservations by itself.
+            binds = binds || (theirs.covered && (respected || (other.forecast->reclaims() && !is_serving)));
         }
-        // Whatever its rank, a covered job would evict the borrowers that it finds there.
-        binds = binds || (is_foreign && other.forecast->reclaims() && !is_serving);
         if (binds) *context.add_reservations() = *other.forecast;
     }
     return context;
@@ -303,6 +323,7 @@ model::QueueContext BatchQueue::context_for(const model::Evaluation& eval, const
     context.set_only_covered(must_wait_for_claims(eval, state));
     if (!has_turn(eval.id())) return context;
     context.set_waiting_since(current_->waiting.since);
+    context.set_covered_since(current_->waiting.covered_since);
     context.set_allocations_max(current_->allocations_max);
     context.set_wants_forecast(current_->wants_forecast);
     if (const auto& previous = current_->waiting.forecast; previous && current_->wants_forecast)
@@ -382,6 +403,7 @@ BatchQueue::Waiting* BatchQueue::next_claimant(const State& state) {
     for (const bool services : {true, false})
         for (auto& [rank, waiting] : queue_) {
             if (is_service(*waiting.eval) != services) continue;
+            if (waiting.covered_since != 0 && !is_covered(waiting, state)) waiting.covered_since = 0;
             const bool is_due = waiting.claim_again_at <= now_ && !waiting.never_fits();
             if (has_unchecked_claim(waiting, state) || (is_due && is_covered(waiting, state)))
                 return &waiting;
@@ -500,7 +522,7 @@ std::vector<EvalPtr> BatchQueue::next(const State& state, int64_t now) {
     if (review) {
         order_.forget_people();  // some may no longer wait
         for (const auto& [rank, waiting] : queue_) order_.add(waiting, waiting.job.get());
-        reopen_undeferred(state);
+        reopen_demoted(state);
         needs_scan_ = needs_scan_ || next_claimant(state);
     }
     if (queue_.empty()) {

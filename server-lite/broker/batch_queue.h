@@ -91,6 +91,12 @@ class BatchQueue {
         int64_t allocations_max = 0;  // 0: no limit
     };
 
+    // Why a job's reservation can bind jobs that are ahead of it.
+    struct Precedence {
+        bool covered = false, defers_claim = false;
+        bool operator==(const Precedence&) const = default;
+    };
+
     // What is known of a scheduler run until its blocked evaluation arrives.
     struct Attempt {
         uint64_t epoch = 0;  // when it began
@@ -100,7 +106,8 @@ class BatchQueue {
     Waiting* find(const JobId& job);
     void drop(const JobId& job);
     bool defers_claim(const Waiting& holder, const State& state);
-    void reopen_undeferred(const State& state);
+    Precedence precedence_of(const Waiting* waiting, const State& state);
+    void reopen_demoted(const State& state);
     model::QueueContext reservations_before(const model::Evaluation& eval, const State& state);
     bool has_turn(const std::string& eval_id) const {
         return current_ && current_->waiting.eval->id() == eval_id;
@@ -125,8 +132,8 @@ class BatchQueue {
     std::map<JobId, QueueRank> ranks_;
     std::map<JobId, Attempt> attempts_;
     std::set<JobId> reserving_;
-    std::set<JobId> deferring_;    // jobs whose reservations have bound others because of defers_claim()
-    std::vector<JobId> outdated_;  // jobs whose forecasts are due for renewal; the last is next
+    std::map<JobId, Precedence> promoted_;  // as it was when their reservations were last applied
+    std::vector<JobId> outdated_;           // jobs whose forecasts are due for renewal; the last is next
     std::map<std::tuple<std::string, std::string, std::string>, size_t> lanes_;
     QueueOrder order_;
     CoveredJobs covered_;

@@ -53,12 +53,17 @@ bool PersonRanks::update(const State& state) {
     std::map<std::string, People> ranked;
     for (auto& [ns, people] : people_) {
         if (people.size() < 2) continue;
-        std::vector<int64_t> held;
-        for (const auto& [name, rank] : people) held.push_back(milligpus_held_by(state, ns, name));
-        std::ranges::sort(held);
+        // People who hold the same keep their order. Otherwise an array would pass a teammate's large job
+        // each time that its last allocation has ended.
+        const People& before = ranked_[ns];
+        const auto key_of = [&, &ns = ns](const std::string& name) {
+            return std::pair(milligpus_held_by(state, ns, name), before.contains(name) ? before.at(name) : 0);
+        };
+        std::vector<std::pair<int64_t, int>> keys;
+        for (const auto& [name, rank] : people) keys.push_back(key_of(name));
+        std::ranges::sort(keys);
         for (auto& [name, rank] : people)
-            rank = static_cast<int>(std::ranges::lower_bound(held, milligpus_held_by(state, ns, name)) -
-                                    held.begin());
+            rank = static_cast<int>(std::ranges::lower_bound(keys, key_of(name)) - keys.begin());
         ranked[ns] = people;
     }
     return std::exchange(ranked_, ranked) != ranked;

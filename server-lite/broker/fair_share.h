@@ -38,7 +38,7 @@ class PersonRanks {
     void clear() { people_.clear(); }
     // Returns true if a rank has changed since the last call.
     bool update(const State& state);
-    // Returns how many of the namespace's waiting people hold fewer GPUs than the job's submitter.
+    // Returns how many of the namespace's waiting people go before the job's submitter.
     int rank_of(const State& state, const model::Job& job) const;
     bool has_rivals(const model::Job& job) const;
 

@@ -75,6 +75,27 @@ std::string end_one_of_each(QueueScenario& s, const std::vector<JobId>& jobs,
     return s.settle();
 }
 
+// Ends the oldest trial of each sweep in turn, until `id` starts. Gives up before any job has aged.
+bool starts_while_trials_end(QueueScenario& s, const std::string& id, const std::vector<JobId>& sweeps) {
+    for (int64_t round = 1; round <= 30; ++round)
+        for (const auto& [team, sweep] : sweeps) {
+            s.cluster().set_elapsed(kHour + round * 10 * kMinute);
+            AllocPtr oldest;
+            for (const auto& record : s.cluster().state()->job_allocs(team, sweep))
+                if (!record->brief.terminal() &&
+                    (!oldest || record->brief.create_index < oldest->brief.create_index))
+                    oldest = record;
+            if (!oldest) continue;
+            cmd::Command command;
+            auto& update = *command.mutable_alloc_client_update()->add_allocs();
+            update.set_id(std::string(oldest->brief.id));
+            update.set_client_status(std::string(model::kAllocClientComplete));
+            EXPECT_TRUE(s.cluster().apply(command));
+            if (s.settle().find(id) != std::string::npos) return true;
+        }
+    return false;
+}
+
 TEST(CoveredWork, AJobWaitsForItsOwnTeamUnlessAnotherEndsMuchSooner) {
     for (const bool is_service : {true, false})
         for (const int64_t other_limit : {23, 1}) {
@@ -215,6 +236,41 @@ TEST(MinRunTime, NewBorrowersDoNotProlongTheWait) {
     }
 }
 
+TEST(MinRunTime, HoldsAgainstAJobThatWaitedBeforeItWasCovered) {
+    TwoTeams s(2, 2 * kHour);
+    s.submit(gpu_service("model", 3));
+    s.submit("small", 1, 24, "b");
+    s.submit("first", 4, 24, "c");
+    auto urgent = s.job("urgent", 4, 24);
+    urgent.set_priority(90);
+    EXPECT_EQ(s.submit("wide", 4, 24, "b") + s.submit(urgent), "");
+    s.at_hour(3);
+    EXPECT_EQ(s.finish("first"), "urgent");
+    EXPECT_EQ(s.finish("small"), "");
+    EXPECT_EQ(s.at_hour(4), "");
+    EXPECT_EQ(s.at_hour(5), "wide");
+}
+
+TEST(QueuedService, ACoveredOnePrecedesItsTeamsEarlierSweep) {
+    TwoTeams s(2);
+    auto sweep = gpu_array("sweep", 40, "a");
+    sweep.mutable_task_groups(0)->set_requeue(false);
+    s.submit(sweep);
+    EXPECT_EQ(s.submit(gpu_service("model", 4)), "");
+    EXPECT_TRUE(starts_while_trials_end(s, "model", {{"a", "sweep"}}));
+}
+
+TEST(QueuedService, ACoveredOneStartsAlthoughTwoSweepsShareEveryNode) {
+    TwoTeams s(2);
+    auto mine = gpu_array("mine", 200, "a"), theirs = gpu_array("theirs", 200, "b");
+    for (auto* sweep : {&mine, &theirs}) sweep->mutable_task_groups(0)->set_requeue(false);
+    s.submit(mine);
+    s.at_hour(1);
+    s.submit(theirs);
+    EXPECT_EQ(s.submit(gpu_service("model", 4)), "");
+    EXPECT_TRUE(starts_while_trials_end(s, "model", {{"a", "mine"}, {"b", "theirs"}}));
+}
+
 TEST(QueuedService, ReservesAgainstAStreamOfTrials) {
     TwoTeams s(1);
     s.sweep("c", "trial", 12);
@@ -244,6 +300,15 @@ TEST(Teammates, ThePersonWithFewerGpusGoesFirstAlsoAgainstAnArray) {
     s.submit(gpu_array("quick", 1, "a", "bob"));
     EXPECT_EQ(s.entry("quick").position(), 1);
     EXPECT_EQ(end_one_of_each(s, {{"a", "sweep"}}), "quick");
+}
+
+TEST(Teammates, AnArrayDoesNotRegainItsPlaceByEndingAllItsTrials) {
+    QueueScenario s(1);
+    s.submit(gpu_array("sweep", 48, "a", "alice"));
+    auto wide = s.job("wide", 4, 24);
+    wide.set_submitter("bob");
+    s.submit(wide);
+    EXPECT_TRUE(starts_while_trials_end(s, "wide", {{"a", "sweep"}}));
 }
 
 TEST(Teammates, TwoArraysShareWhatIsFreedTogether) {

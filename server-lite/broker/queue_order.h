@@ -14,8 +14,9 @@ struct QueueEntry {
     int age_level = 0;           // see fair_share.h
     bool exceeds_quota = false;  // even if nothing else used it
     std::shared_ptr<const model::Forecast> forecast = nullptr;
-    int64_t priority = 0;  // the job's, but higher for a replica's replacement
-    int person_rank = 0;   // see PersonRanks
+    int64_t priority = 0;       // the job's, but higher for a replica's replacement
+    int person_rank = 0;        // see PersonRanks
+    int64_t covered_since = 0;  // by its quota's guarantee; 0 if it is not
 
     bool reserves() const { return forecast && forecast->outcome() == model::Forecast::FITS; }
     bool never_fits() const {

@@ -83,6 +83,7 @@ class QueueReport {
             --forecasts_left_;
         }
         ahead_.set_waiting_since(entry.since);
+        ahead_.set_covered_since(entry.covered_since);
         return make_forecast({.state = state_, .eval = entry.eval, .now = now_, .queue = &ahead_}, job,
                              *entry.eval);
     }
@@ -141,6 +142,28 @@ class QueueReport {
             add(std::move(row));
         });
         for (const auto& job : partly_held) add_user_hold(*job);
+        state_->jobs.each([&](std::string_view, const JobPtr& job) { add_delay(*job); });
+    }
+
+    // Lists a batch job that runs nothing until a reschedule delay ends, or its gang gives up a silent node.
+    void add_delay(const model::Job& job) {
+        if (job.type() != model::kJobTypeBatch || job.stop() || job.status() == model::kJobStatusDead ||
+            !lists(job.namespace_(), job.id()))
+            return;
+        int64_t until = INT64_MAX;
+        for (const auto& eval : state_->job_evals(job.namespace_(), job.id()))
+            if (eval->status() == model::kEvalStatusPending && eval->wait_until() > now_)
+                until = std::min(until, eval->wait_until());
+        if (until == INT64_MAX) return;
+        auto row = queued_job(job, "delay", "it runs again at " + format_rfc3339(until / kSecond * kSecond));
+        for (const auto& record : state_->job_allocs(job.namespace_(), job.id())) {
+            if (!record->brief.terminal()) return;
+            const auto& alloc = *record->alloc;
+            const bool is_waiting = !alloc.followup_eval_id().empty() || alloc.has_gang();
+            if (is_waiting && alloc.next_allocation().empty())
+                count(row, job, model::find_group(job, alloc.task_group()), 1);
+        }
+        if (row.allocations() > 0) add(std::move(row));
     }
 
     void add_user_hold(const model::Job& job) {

@@ -67,8 +67,10 @@ struct HealthFacts {
 
 const char* health_status(const State& state, const model::Job& job, const model::JobHealth& health,
                           const HealthFacts& facts) {
-    const char* impaired =
-        health.running() + health.starting() + health.complete() > 0 ? "degraded" : "failed";
+    const bool may_still_succeed = is_run(job) && job.status() != model::kJobStatusDead;
+    const char* impaired = health.running() + health.starting() + health.complete() > 0 || may_still_succeed
+                               ? "degraded"
+                               : "failed";
     if (health.failed() > 0) return impaired;
     if (facts.restarting) return "degraded";
     if (health.queued() + health.unknown() > facts.throttled)

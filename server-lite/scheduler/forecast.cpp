@@ -110,7 +110,7 @@ class Forecaster {
     int64_t min_run_time_end(const AllocPtr& record) const {
         if (claim_.empty()) return 0;
         const auto victim = victims_.of(record);
-        const int64_t time = guarantees_.min_run_time_end(*victim, queue_.waiting_since());
+        const int64_t time = guarantees_.min_run_time_end(*victim, queue_.covered_since());
         return time > now_ && guarantees_.yields(*victim, claim_) ? time : 0;
     }
 
@@ -163,7 +163,7 @@ class Forecaster {
                                              quota_name_of(state_, record->brief.ns) == out_.quota()))
                         placer.vacate(*record);
             }
-            placer.set_waiting_since(queue_.waiting_since());
+            placer.set_covered_since(queue_.covered_since());
             placer.vacate_quota(quota_.endings, time);
             placer.respect(reservations, time);
         };
@@ -276,9 +276,11 @@ class Forecaster {
 
     // Decides whether later work of the job's quota must leave the guarantee to it. Without that, such work
     // could starve the job. It applies only once the job waits for nothing but its own quota's allocations
-    // and for backfilled ones, so that waiting for other quotas never suspends the guarantee.
+    // and for backfilled ones, so that waiting for other quotas never suspends the guarantee. A covered
+    // service is the exception, because the guarantee is for services first.
     bool holds_guarantee() const {
         if (!headroom_.has_guarantee()) return false;
+        if (job_.type() == model::kJobTypeService && !claim_.empty()) return true;
         if (quota_.within_guarantee_at == kNeverEnds &&
             !fits_beside_guarantees(state_, job_, reserved_use(out_)))
             return false;

@@ -307,7 +307,7 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
     if (work.placer) {
         const auto scheduler = scheduler_of(*work.job, input.schedulers);
         if (!scheduler) return failure(eval, scheduler.error().message());
-        work.placer->set_waiting_since(work.queue->waiting_since());
+        work.placer->set_covered_since(work.queue->covered_since());
         if (input.prepare)
             input.prepare(*work.placer);
         else

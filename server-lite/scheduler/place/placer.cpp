@@ -241,8 +241,8 @@ void Placer::respect(const Reservations& reservations, int64_t start) {
     reserved_->respect(reservations, window);
 }
 
-void Placer::set_waiting_since(int64_t time) {
-    evictor_->set_waiting_since(time);
+void Placer::set_covered_since(int64_t time) {
+    evictor_->set_covered_since(time);
 }
 
 bool Placer::is_covered(const PlaceRequest& request, const PlaceOption& option) const {

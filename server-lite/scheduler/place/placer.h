@@ -66,7 +66,7 @@ class Placer {
     void respect(const Reservations& reservations, int64_t start);
 
     // Before the first placement: sets when the job began to wait, which bounds borrowers' minimum run times.
-    void set_waiting_since(int64_t time);
+    void set_covered_since(int64_t time);
     // Returns true if the job's guarantee covers an option that select() has just returned.
     bool is_covered(const PlaceRequest& request, const PlaceOption& option) const;
 

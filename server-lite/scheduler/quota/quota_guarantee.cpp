@@ -19,13 +19,13 @@ bool is_covered(const State& state, const model::Job& job, const model::Evaluati
     return false;
 }
 
-int64_t next_min_run_time_end(const State& state, const model::Job& job, int64_t waiting_since, int64_t now) {
+int64_t next_min_run_time_end(const State& state, const model::Job& job, int64_t covered_since, int64_t now) {
     int64_t next = kNeverEnds;
     state.quotas.each([&](std::string_view name, const auto&) {
         const int64_t length = quota_limit_in(state, name, job.region()).min_run_time();
-        if (length == 0 || waiting_since + length <= now) return;
+        if (length == 0 || covered_since + length <= now) return;
         for (const auto& record : allocs_of_quota(state, name))
-            if (const int64_t end = std::min(record->brief.create_time, waiting_since) + length; end > now)
+            if (const int64_t end = std::min(record->brief.create_time, covered_since) + length; end > now)
                 next = std::min(next, end);
     });
     return next;
@@ -123,12 +123,12 @@ bool Guarantees::yields_to_own_service(const Victim& victim, const Claim& claim,
     });
 }
 
-int64_t Guarantees::min_run_time_end(const Victim& victim, int64_t waiting_since) const {
+int64_t Guarantees::min_run_time_end(const Victim& victim, int64_t covered_since) const {
     const auto& alloc = victim.first().brief;
     const int64_t length =
         quota_limit_in(state_, quota_name_of(state_, alloc.ns), job_.region()).min_run_time();
     if (length == 0) return 0;
-    return (waiting_since == 0 ? alloc.create_time : std::min(alloc.create_time, waiting_since)) + length;
+    return (covered_since == 0 ? alloc.create_time : std::min(alloc.create_time, covered_since)) + length;
 }
 
 }  // namespace drover::server

@@ -19,8 +19,8 @@ namespace drover::server {
 bool is_covered(const State& state, const model::Job& job, const model::Evaluation& blocked);
 
 // Returns the next time after `now` at which a minimum run time stops protecting an allocation from a job
-// that has waited since `waiting_since`, or kNeverEnds.
-int64_t next_min_run_time_end(const State& state, const model::Job& job, int64_t waiting_since, int64_t now);
+// that has waited for its guarantee since `covered_since`, or kNeverEnds.
+int64_t next_min_run_time_end(const State& state, const model::Job& job, int64_t covered_since, int64_t now);
 
 // Tracks the quotas' usage against their guarantees, while a plan for `job` evicts their allocations.
 class Guarantees {
@@ -38,8 +38,9 @@ class Guarantees {
     bool yields(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken = {}) const;
 
     // Returns the end of the victim's minimum run time, or 0 if it has none. Work that was placed after the
-    // job began to wait must not prolong that wait. `waiting_since` is 0 if the job has not waited.
-    int64_t min_run_time_end(const Victim& victim, int64_t waiting_since) const;
+    // job began to wait for its guarantee must not prolong that wait. `covered_since` is 0 if it has not
+    // waited.
+    int64_t min_run_time_end(const Victim& victim, int64_t covered_since) const;
     bool is_teammate(const Victim& victim) const;
 
  private:

@@ -120,6 +120,15 @@ TEST_F(FaultyNode, AGangIsRetriedOnAnotherNode) {
     EXPECT_EQ(count("succeeded"), 2);
 }
 
+TEST_F(FaultyNode, ARunThatAwaitsItsRetryIsQueuedAndHasNotFailed) {
+    play("cluster\nbreak-node node=0\nrun job=a reschedules=1\nwait s=8");
+    EXPECT_TRUE(queue_reason().starts_with("delay: it runs again at ")) << queue_reason();
+    EXPECT_EQ(problems().find("job-failed"), std::string::npos) << problems();
+    play("wait s=20");
+    EXPECT_EQ(queue_reason(), "");
+    EXPECT_NE(problems().find("job-failed"), std::string::npos) << problems();
+}
+
 TEST_F(FaultyNode, AFailedSetupIsExcusedFiveTimesWithAGrowingDelay) {
     play("cluster\nbreak-setup node=0\nrun job=a no-requeue\nwait s=100\ngc");
     EXPECT_EQ(attempts_on("n0"), 4);

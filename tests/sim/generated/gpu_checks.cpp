@@ -358,14 +358,15 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
     const auto is_own_or_borrows = [&](const Unit& unit) {
         return unit.is_batch() && (unit.team() == team || !after.is_covered(unit));
     };
-    const bool awaits_other_team =
-        std::ranges::any_of(after.blocked, may_be_ahead) || !after.fits_without(request, is_own_or_borrows);
+    const bool is_covered_service = request.is_service() && after.covers(request);
+    const bool awaits_other_team = !is_covered_service && (std::ranges::any_of(after.blocked, may_be_ahead) ||
+                                                           !after.fits_without(request, is_own_or_borrows));
     const auto overtakes = [&](const Unit& unit) {
         const auto& other = unit.job();
         const bool is_later = unit.team() == team && other.submitter() == job.submitter() &&
                               other.job_modify_index() > job.job_modify_index();
-        const bool is_behind =
-            other.priority() < job.priority() || (other.priority() == job.priority() && is_later);
+        const bool is_behind = other.priority() < job.priority() ||
+                               (other.priority() == job.priority() && (is_later || is_covered_service));
         return unit.create_index > wait.round_index && is_behind && other.type() == model::kJobTypeBatch &&
                !has_time_limit(other) &&
                ((unit.team() == team && !awaits_other_team) || after.is_uncovered(unit));
