@@ -488,9 +488,24 @@ class GangRecovery {
 
 std::vector<IncompleteGang> recover_gangs(Work& work, Reconciled& wanted) {
     const auto& job = *work.job;
+    const Fallback fallback(work.state, work.job);
+    // After a failed update, replacements may run a version without the gang. They are placed one by one.
+    const auto falls_back_to_replicas = [&](const model::TaskGroup& group) {
+        const auto is_replica = [&](const AllocPtr& previous) {
+            const auto version = fallback.resolve({"", &group, previous, std::nullopt}).earlier;
+            return version && !model::recovers_together(*version, group.name());
+        };
+        const auto has_replica = [&](const AllocPtr& one) {
+            return one->alloc.task_group() == group.name() && !is_leftover(*one, job) &&
+                   (!one->brief.server_terminal || lacks_successor(*one->alloc)) && is_replica(one);
+        };
+        return fallback.applies(group) &&
+               (is_replica(nullptr) ||
+                std::ranges::any_of(work.state.job_allocs(job.namespace_(), job.id()), has_replica));
+    };
     std::map<std::string_view, std::string_view> gang_of;  // by group
     for (const auto& group : job.task_groups())
-        if (!group.gang().empty() &&
+        if (!group.gang().empty() && !falls_back_to_replicas(group) &&
             (job.type() == model::kJobTypeBatch || model::recovers_together(job, group.name())))
             gang_of[group.name()] = group.gang();
     std::map<std::string_view, std::vector<AllocPtr>> gangs;
