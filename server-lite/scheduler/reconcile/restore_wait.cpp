@@ -15,13 +15,6 @@ namespace {
 // twice only restarts it, so a dead node must not keep it down for the whole wait.
 constexpr int64_t kUnplacedReplicaWaitNs = kMinute;
 
-// Returns true if the replica has no allocation, or a failed one that waited for its reschedule delay.
-bool was_unplaced(const PlaceWish& wish) {
-    if (wish.canary) return false;
-    return !wish.previous || (wish.previous->brief.client_status == model::kAllocClientFailed &&
-                              !wish.previous->brief.server_terminal);
-}
-
 // Returns true if the predecessor's node is missing. The lost servers may have replaced that allocation
 // already, and a new successor could not start before the node reports.
 bool predecessor_is_unreported(const State& state, const PlaceWish& wish) {
@@ -35,6 +28,18 @@ bool successor_is_reported(const Work& work, const PlaceWish& wish) {
     return std::ranges::any_of(kept_allocs(work.state, *work.job, wish.name), [&](const KeptOnNode& kept) {
         return !kept.alloc->replaced() && kept.alloc->create_index() > wish.previous->brief.create_index;
     });
+}
+
+// Returns true if the replica has no allocation, or one that has ended without a known successor.
+bool was_unplaced(const Work& work, const PlaceWish& wish) {
+    if (wish.canary) return false;
+    if (!wish.previous) return true;
+    const auto& ended = wish.previous->brief;
+    if (successor_is_reported(work, wish)) return false;
+    if (is_cut_off(work.state.node(ended.node_id).get())) return true;
+    if (!ended.server_terminal) return ended.client_status == model::kAllocClientFailed;
+    return ended.stop_reason == model::STOP_ENDED_SINCE_SNAPSHOT ||
+           ended.alloc_modify_index < work.state.restored;
 }
 
 // Returns true if the allocation was replaced after the snapshot, and no node has reported its last
@@ -73,7 +78,7 @@ RestoreWait hold_for_missing_nodes(const Work& work, Reconciled& wanted) {
     const int64_t unplaced_until = work.state.last_restore->time() + kUnplacedReplicaWaitNs;
     const bool holds_unplaced = waiting && !batch && work.now < unplaced_until;
     for (auto& wish : std::exchange(wanted.place, {})) {
-        const bool may_run_unseen = holds_unplaced && was_unplaced(wish);
+        const bool may_run_unseen = holds_unplaced && was_unplaced(work, wish);
         if (may_run_unseen) wait.review_at = unplaced_until;
         const bool unreported =
             waiting && (predecessor_is_unreported(work.state, wish) || successor_is_unreported(work, wish));
