@@ -87,7 +87,8 @@ void Placer::spare_services(const PlaceRequest& request, PlaceOption& option,
     if (!reserved_->override_for(request)) return;
     model::AllocationMetric again;
     auto other = select_node(request, again);
-    if (!other || evicts_service(*other) || !is_covered(request, *other)) return reserved_->withhold();
+    if (!other || evicts_service(*other) || quota_->claim(request, *other).empty())
+        return reserved_->withhold();
     option = std::move(*other);
     metric = std::move(again);
 }
@@ -246,7 +247,7 @@ void Placer::set_covered_since(int64_t time) {
 }
 
 bool Placer::is_covered(const PlaceRequest& request, const PlaceOption& option) const {
-    return !quota_->claim(request, option).empty();
+    return quota_->headroom().covers(quota_->demand(request, &option));
 }
 
 void Placer::keep_capacity(const model::Allocation& on_node,

@@ -207,14 +207,19 @@ bool QuotaHeadroom::never_fits(const QuotaDemand& demand) const {
     return std::ranges::any_of(limits_, [&](const auto& limit) { return demand.of(limit) > limit.amount; });
 }
 
-Claim QuotaHeadroom::claim(const QuotaDemand& demand) const {
+bool QuotaHeadroom::covers(const QuotaDemand& demand) const {
+    return !claim(demand, std::vector<ReservedGuarantee>(guaranteed_.size())).empty();
+}
+
+Claim QuotaHeadroom::claim(const QuotaDemand& demand,
+                           const std::vector<ReservedGuarantee>& reservations) const {
     Claim out;
     for (size_t i = 0; i < guaranteed_.size(); ++i) {
         const auto& guarantee = guaranteed_[i];
         const int64_t wanted = demand.of(guarantee, now_);
         if (wanted == 0 && demand.of(guarantee) == 0) continue;
         const int64_t excess = guarantee.of(now_) + wanted - guarantee.amount;
-        const auto& reserved = reserved_guarantees_[i].held;
+        const auto& reserved = reservations[i].held;
         // A share of a GPU that the quota already uses adds nothing now, but may keep it from a reservation.
         const int64_t prolonged = reserved ? demand.of(guarantee) - wanted : 0;
         const int64_t held = reserved.value_or(0) + prolonged;

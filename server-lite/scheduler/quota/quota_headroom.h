@@ -49,7 +49,9 @@ class QuotaHeadroom {
     // Returns the guaranteed resources that `demand` needs, or none if it exceeds the guarantee of any of
     // them. A service gets what the quota's other services leave, and batch work what all running work
     // leaves.
-    Claim claim(const QuotaDemand& demand) const;
+    Claim claim(const QuotaDemand& demand) const { return claim(demand, reserved_guarantees_); }
+    // Also returns true if only a reservation that holds the guarantee prevents a claim.
+    bool covers(const QuotaDemand& demand) const;
 
  private:
     // How much more than now the quota will use when one of its reservations begins.
@@ -58,6 +60,7 @@ class QuotaHeadroom {
         std::optional<int64_t> needed;  // cannot be borrowed either; negative if the usage will fall
     };
 
+    Claim claim(const QuotaDemand& demand, const std::vector<ReservedGuarantee>& reservations) const;
     void add_reserved_shortages(const QuotaDemand& demand, std::vector<std::string>& out) const;
     bool counts(const AllocRecord& record) const;
     void count(const AllocRecord& record, int by);

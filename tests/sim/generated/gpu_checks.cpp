@@ -191,13 +191,15 @@ void GpuChecks::check_people(const Unit& placed) {
         if (shape(rival) != shape(*request) || rival.job->submitter() == job.submitter()) continue;
         const auto goes_first = [&](const GpuView& view) {
             const auto held_by = [&](const model::Job& of) {
-                return view.count_gpus([&](const Unit& unit) {
-                    return unit.team() == of.namespace_() && unit.job().submitter() == of.submitter();
-                });
+                int64_t milligpus = 0;  // a share counts as its fraction
+                for (const auto& unit : view.units)
+                    if (unit.team() == of.namespace_() && unit.job().submitter() == of.submitter())
+                        for (const auto& record : unit.allocs) milligpus += record->rate.milligpus;
+                return milligpus;
             };
             return view.waiters.contains(entry.first) && view.fits_idle_gpus(rival) &&
                    view.is_within_limit(rival) &&
-                   held_by(*rival.job) + view.count_stopping_gpus(job.namespace_()) < held_by(job);
+                   held_by(*rival.job) + 1000 * view.count_stopping_gpus(job.namespace_()) < held_by(job);
         };
         cluster_.ledger.check("the person with fewer GPUs goes first", !was_known(goes_first),
                               placed.name() + " overtakes " + entry.first);
@@ -343,8 +345,10 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
     const bool has_progressed = std::ranges::any_of(after.units, [&](const Unit& unit) {
         return unit.job().id() == job.id() && unit.create_index > wait.round_index;
     });
-    const bool must_reserve = request.total_gpus() <= left && count_blocked(after, team) <= 2 &&
-                              after.is_within_limit(request) && after.time > disturbed_at_ + kRecoveryNs &&
+    const bool has_known_size = !request.is_share || request.allocs == 1;  // shares can fit on fewer GPUs
+    const bool must_reserve = has_known_size && request.total_gpus() <= left &&
+                              count_blocked(after, team) <= 2 && after.is_within_limit(request) &&
+                              after.time > disturbed_at_ + kRecoveryNs &&
                               after.fits_without(request, &Unit::is_batch);
     if (!must_reserve || has_progressed) {
         wait.round_index = after.state->index;
