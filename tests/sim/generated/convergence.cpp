@@ -63,8 +63,14 @@ bool is_excused(const State& state, const model::Job& job) {
            !dependency_hold(state, job).empty();
 }
 
+// Returns true if the end of the allocation's `min_run_time` may still let a waiting job start.
+bool may_delay_reclaim(const State& state, const Attempt& attempt, int64_t now) {
+    const auto quota = state.quotas.get(namespace_of(attempt.job_id));
+    return quota && now < attempt.processes.front().started_at + quota->limits(0).min_run_time();
+}
+
 // Returns what has not reached its final state yet, or an empty string.
-std::string unsettled(const Cluster& cluster) {
+std::string unsettled(Cluster& cluster) {
     const auto state = cluster.servers->state();
     if (!state) return "there is no leader";
     for (const auto& client : cluster.clients)
@@ -84,6 +90,8 @@ std::string unsettled(const Cluster& cluster) {
         if (active && (record->brief.server_terminal || is_run(*record->job) || !attempt.runs("main") ||
                        attempt.runs("poststart")))
             return describe(attempt) + " still runs";
+        if (active && may_delay_reclaim(*state, attempt, cluster.world.unix_now()))
+            return describe(attempt) + " is within its minimum run time";
     }
     std::string found;
     state->jobs.each([&](std::string_view key, const JobPtr& job) {
