@@ -88,6 +88,7 @@ void check_excuses(Ledger& ledger, const model::Job& job, const std::string& slo
     }
     // The servers believe a client only if they have not given its allocation up.
     if (!last || last->unreachable || last->released || last->abandoned || last->reported_at == 0) return;
+    if (last->first_version > job.job_modify_index()) return;  // a restore has removed its version
     if (outcome == model::kRunPreempted || outcome == model::kRunInterrupted)
         ledger.check("an attempt that never started is repeated",
                      !last->processes.empty() || last->node_failed, describe(*last));
