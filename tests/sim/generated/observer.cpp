@@ -108,6 +108,7 @@ void Observer::check_problem_index() {
 
 void Observer::observe_allocs(const State& state) {
     auto& ledger = cluster_.ledger;
+    std::set<std::string_view> given_up;  // a node can leave and return between two observations
     state.allocs.each([&](std::string_view id, const AllocPtr& record) {
         const auto before = last_ ? last_->alloc(id) : nullptr;
         if (before == record && !is_on_evacuated_gpu(state, *record)) return;
@@ -117,6 +118,9 @@ void Observer::observe_allocs(const State& state) {
         attempt.unreachable |= status == model::kAllocClientLost || status == model::kAllocClientUnknown ||
                                !alloc.alloc_states().empty();
         attempt.node_failed |= attempt.unreachable;
+        if (before && before->brief.stop_reason != model::STOP_NODE_LOST &&
+            record->brief.stop_reason == model::STOP_NODE_LOST)
+            given_up.insert(record->brief.node_id);
         attempt.released |= attempt.unreachable && alloc.desired_transition().migrate() &&
                             (!before || !before->brief.server_terminal);
         const auto node = state.node(alloc.node_id());
@@ -151,7 +155,8 @@ void Observer::observe_allocs(const State& state) {
         check_availability(ledger, state, before.get(), *record);
     });
     for (const auto& client : cluster_.clients) {
-        if (!is_cut_off(state.node(client.node().id()).get())) continue;
+        if (!is_cut_off(state.node(client.node().id()).get()) && !given_up.contains(client.node().id()))
+            continue;
         for (auto& [id, attempt] : ledger.attempts) {
             if (attempt.node != client.node().name()) continue;
             attempt.node_failed = true;
