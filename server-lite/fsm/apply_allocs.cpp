@@ -126,6 +126,10 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
         replaced |= alloc_fields({Allocation::kNodeFaultFieldNumber});
     if (has(w.state(), Feature::EndReasons))
         patch.set_end_cause(model::reported_end_cause(update, found.brief.stop_reason));
+    // A node that returns may see a deadline pass before it learns that the gang has been requeued.
+    if (patch.end_cause() == model::END_TIMED_OUT && found.brief.stop_reason == model::STOP_GANG_REQUEUED &&
+        has(w.state(), Feature::VoidDeadlines))
+        patch.set_end_cause(model::END_STOPPED);
     patch.set_client_status(update.client_status());
     patch.set_client_description(update.client_description());
     patch.mutable_task_states()->swap(*update.mutable_task_states());

@@ -72,6 +72,7 @@ enum class Feature : uint8_t {
     UserAccounts = 5,  // usage accounts for each submitter
 
     PendingServices = 5,  // a service that waits for a dependency is pending, even if it has run before
+    VoidDeadlines = 5,    // the deadline of a gang that has been requeued no longer ends it
 };
 
 constexpr uint32_t level_of(Feature feature) {
