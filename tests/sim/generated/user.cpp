@@ -183,6 +183,7 @@ std::optional<bool> User::change_job(const Step& step, const JobPtr& job) {
     intent.stop.grant(next_index());
     intent.discard.grant(next_index());
     intent.held_since.clear();
+    intent.launched_by_hand |= step.verb == "purge";  // its children no longer have a parent
     release_unreachable([&](const Attempt& one) { return one.job_id == job->id(); });
     for (auto& [id, attempt] : ledger_.attempts)
         attempt.repeat_allowed |=
