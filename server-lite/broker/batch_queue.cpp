@@ -502,8 +502,10 @@ bool BatchQueue::holds_back(const EvalPtr& arrival) {
         const bool brings_new_work = trigger == model::kTriggerJobRegister ||
                                      trigger == model::kTriggerPeriodicJob ||
                                      trigger == model::kTriggerArrayProgress;
-        // The end of a stopped allocation must not let a waiting job pass those ahead of it.
-        const bool would_jump_queue = trigger == model::kTriggerAllocStop && find(queued_job_id(*arrival));
+        // These can come with freed capacity, and must not let a waiting job pass those ahead of it.
+        const bool would_jump_queue =
+            (trigger == model::kTriggerAllocStop || trigger == model::kTriggerNodeUpdate) &&
+            find(queued_job_id(*arrival));
         if (!brings_new_work && !would_jump_queue) return false;
     }
     // A sysbatch job is not in the queue, but a covered job would evict it like any other borrower.
