@@ -183,6 +183,23 @@ TEST(Reclaim, OldTrialsOnEveryNodeDoNotBlockAWholeOne) {
     EXPECT_EQ(s.submit("whole-node", 4, 1, "b"), "whole-node");
 }
 
+TEST(Reclaim, LaterBorrowingDoesNotExposeCoveredTrialsToAWaitingClaim) {
+    TwoTeams s(2);
+    for (const char* node : {"x", "y"}) {
+        s.sweep("a", fmt::format("a-{}", node), 2, false);
+        s.sweep("b", fmt::format("b-{}", node), 2, false);
+    }
+    s.at_hour(1);
+    EXPECT_EQ(s.submit(gpu_service("model", 4)), "");
+    s.at_hour(2);
+    s.sweep("b", "later", 2, false);
+    std::string started;
+    for (const char* id : {"a-x0", "a-x1", "a-y0", "a-y1"}) started += s.finish(id);
+    s.at_hour(3);
+    EXPECT_NE(started.find("later"), std::string::npos);
+    EXPECT_EQ(s.preempted(), "");
+}
+
 TEST(Reclaim, AServiceTakesOtherBorrowersAndThenItsOwnRequeueableWork) {
     TwoTeams s(2);
     s.sweep("b", "covered", 4);

@@ -63,7 +63,7 @@ class Forecaster {
         if (!pinned && !search(few) && (few == candidates.size() || !search(candidates.size())))
             explain_failure();
         if (out_.outcome() != model::Forecast::FITS) return out_;
-        if (!pinned) prefer_own_capacity();
+        pinned ? keep_reserved_devices() : prefer_own_capacity();
         nodes_->note_unavailable(out_);
         // A namespace at its limit must not hold idle nodes too. Nodes that the job once had to wait for stay
         // reserved, or it could wait for nodes and for quota in turn for ever.
@@ -110,7 +110,7 @@ class Forecaster {
     int64_t min_run_time_end(const AllocPtr& record) const {
         if (claim_.empty()) return 0;
         const auto victim = victims_.of(record);
-        const int64_t time = guarantees_.min_run_time_end(*victim, queue_.covered_since());
+        const int64_t time = guarantees_.min_run_time_end(*victim);
         return time > now_ && guarantees_.yields(*victim, claim_) ? time : 0;
     }
 
@@ -214,6 +214,15 @@ class Forecaster {
         // The last attempt that succeeds is the earliest, and stays in the forecast.
         std::ranges::partition_point(times, [&](int64_t time) { return !try_start(time, now_); });
         quota_decides_ = quota_decided && out_.start() == earliest;
+    }
+
+    // Within its nodes too, a reservation must not move to the GPUs that have just been refilled.
+    void keep_reserved_devices() {
+        const auto& previous = queue_.previous();
+        if (!out_.estimated() || reclaims_ || reserved_nodes(previous) != reserved_nodes(out_)) return;
+        const auto before = reserved_use(previous), after = reserved_use(out_);
+        if (before.devices.empty() || before.devices != after.devices || !is_intact(state_, previous)) return;
+        *out_.mutable_placements() = previous.placements();
     }
 
     bool awaits_covered_work() const {
@@ -332,7 +341,7 @@ class Forecaster {
     const model::Evaluation& failed_;
     const int64_t now_;
     const Victims victims_{state_};
-    const Guarantees guarantees_{state_, job_};
+    const Guarantees guarantees_{state_, job_, queue_.covered_since()};
     const QuotaHeadroom headroom_{state_, job_};
     const ForecastDemand demand_;
     Claim claim_;  // of one of its steps, if the guarantee covers it now

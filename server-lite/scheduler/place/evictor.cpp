@@ -34,8 +34,7 @@ Evictor::Evictor(const State& state, const model::Job& job, const CandidateNodes
       preempts_(may_preempt(state.config(), job.type())) {}
 
 bool Evictor::may_reclaim(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const {
-    return guarantees_.yields(victim, claim, taken) &&
-           guarantees_.min_run_time_end(victim, covered_since_) <= now_;
+    return guarantees_.yields(victim, claim, taken) && guarantees_.min_run_time_end(victim) <= now_;
 }
 
 bool Evictor::may_evict(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const {

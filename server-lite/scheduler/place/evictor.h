@@ -39,7 +39,7 @@ class Evictor {
                                           const std::vector<AllocPtr>& chosen);
     // Returns true if the job's priority does not explain the eviction, so that its guarantee must.
     bool needs_claim(const AllocRecord& victim) const { return !preempts_ || !is_preemptible(victim, job_); }
-    void set_covered_since(int64_t time) { covered_since_ = time; }  // see Guarantees::min_run_time_end()
+    void set_covered_since(int64_t time) { guarantees_.set_covered_since(time); }
 
     // Lists the victims on the node that may be evicted, each taken alone. See PlacementQuota::claim().
     std::vector<VictimPtr> candidates_on(const CandidateNode& node, const Claim& claim) const;
@@ -77,7 +77,7 @@ class Evictor {
     const NodeScorer& scorer_;
     const PlacementQuota& quota_;
     Seeded& seeded_;
-    int64_t now_, covered_since_ = 0;
+    int64_t now_;
     bool preempts_;
     Guarantees guarantees_{state_, job_};
     Victims victims_{state_};

@@ -47,6 +47,10 @@ void Guarantees::count(const AllocRecord& record, int by) {
     if (!quota) return;
     quota->use.add(QuotaUse(*record.alloc), by);
     quota->uncounted.emplace_back(&record, by);
+    if (by < 0)
+        stopped_.insert(&record);
+    else
+        stopped_.erase(&record);
 }
 
 bool Guarantees::is_teammate(const Victim& victim) const {
@@ -78,6 +82,25 @@ QuotaUse Guarantees::use_down_to(const Victim& victim, std::span<const VictimPtr
     return use;
 }
 
+// Subtracts the victim's equals that were placed after it, while the job was waiting.
+void Guarantees::subtract_later_work(const Victim& victim, std::span<const VictimPtr> taken,
+                                     QuotaUse& use) const {
+    auto& recent = quota_of(victim.first())->recent;
+    if (!recent) {
+        recent = allocs_of_quota(state_, quota_name_of(state_, victim.first().brief.ns));
+        std::erase_if(*recent, [&](const AllocPtr& one) { return one->brief.create_time <= covered_since_; });
+    }
+    for (const auto& record : *recent) {
+        const auto includes_it = [&](const VictimPtr& one) {
+            return std::ranges::count(one->allocs, record) > 0;
+        };
+        const bool is_counted = !stopped_.contains(record.get()) && std::ranges::none_of(taken, includes_it);
+        if (is_counted && record->brief.create_index > victim.first().brief.create_index &&
+            standing_of(*record) == victim.standing && std::ranges::count(victim.allocs, record) == 0)
+            use.add(QuotaUse(*record->alloc), -1);
+    }
+}
+
 bool Guarantees::covers(const Victim& victim, std::span<const VictimPtr> taken) const {
     const auto* quota = quota_of(victim.first());
     if (!quota) return false;
@@ -87,7 +110,11 @@ bool Guarantees::covers(const Victim& victim, std::span<const VictimPtr> taken) 
         if (dimension.of(victim.use) == 0) continue;
         uses_guarantee = true;
         if (dimension.of(quota->use) <= dimension.amount) continue;  // the quota borrows none of it
-        if (!preceding) preceding = use_down_to(victim, taken);
+        if (!preceding) {
+            preceding = use_down_to(victim, taken);
+            if (covered_since_ != 0 && victim.standing.kind != WorkKind::Requeueable)
+                subtract_later_work(victim, taken, *preceding);
+        }
         if (dimension.of(*preceding) > dimension.amount) return false;
     }
     return uses_guarantee;
@@ -123,12 +150,12 @@ bool Guarantees::yields_to_own_service(const Victim& victim, const Claim& claim,
     });
 }
 
-int64_t Guarantees::min_run_time_end(const Victim& victim, int64_t covered_since) const {
+int64_t Guarantees::min_run_time_end(const Victim& victim) const {
     const auto& alloc = victim.first().brief;
     const int64_t length =
         quota_limit_in(state_, quota_name_of(state_, alloc.ns), job_.region()).min_run_time();
     if (length == 0) return 0;
-    return (covered_since == 0 ? alloc.create_time : std::min(alloc.create_time, covered_since)) + length;
+    return (covered_since_ == 0 ? alloc.create_time : std::min(alloc.create_time, covered_since_)) + length;
 }
 
 }  // namespace drover::server

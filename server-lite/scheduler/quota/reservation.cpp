@@ -37,6 +37,14 @@ void raise_usage(NodeUsage& usage, const NodeUsage& peak, const model::Node& nod
     unite(usage.cores, peak.cores);
 }
 
+std::set<std::string> device_ids_of(const model::Allocation& alloc) {
+    std::set<std::string> ids;
+    for (const auto& [name, task] : alloc.allocated_resources().tasks())
+        for (const auto& given : task.devices())
+            ids.insert(given.device_ids().begin(), given.device_ids().end());
+    return ids;
+}
+
 }  // namespace
 
 int64_t group_time_limit(const model::TaskGroup& group) {
@@ -82,6 +90,26 @@ bool runs_at(const model::Forecast& reservation, int64_t time) {
 
 bool is_distant(const model::Forecast& reservation) {
     return reservation.start() - reservation.made_at() > kDistantStartNs;
+}
+
+bool is_intact(const State& state, const model::Forecast& reservation) {
+    for (const auto& placed : reservation.placements()) {
+        const auto node = state.node(placed.node_id());
+        if (!node) return false;
+        auto devices = device_ids_of(placed);
+        for (const auto& record : state.node_allocs(node->id())) {
+            const bool stays = record->brief.create_time >= reservation.made_at() ||
+                               expected_end(*record, reservation.made_at()).time == kNeverEnds;
+            if (!stays || !holds_resources(*record)) continue;
+            for (const auto& id : device_ids_of(*record->alloc))
+                if (devices.contains(id)) return false;
+        }
+        for (const auto& group : node->node_resources().devices())
+            for (const auto& instance : group.instances())
+                if (instance.healthy()) devices.erase(instance.id());
+        if (!devices.empty()) return false;
+    }
+    return true;
 }
 
 QuotaUse reserved_use(const model::Forecast& reservation) {

@@ -39,6 +39,9 @@ bool ends_before(const AllocRecord& record, const model::Forecast& reservation);
 bool runs_at(const model::Forecast& reservation, int64_t time);
 // Returns true for a reservation that begins so late that it must not shut out all jobs without a time limit.
 bool is_distant(const model::Forecast& reservation);
+// Returns true if the reserved devices are healthy, and each is free or held by batch work that is older than
+// the reservation.
+bool is_intact(const State& state, const model::Forecast& reservation);
 QuotaUse reserved_use(const model::Forecast& reservation);
 // Returns the IDs of the reserved nodes. A job that waits only for its quota reserves none.
 std::set<std::string_view> reserved_nodes(const model::Forecast& reservation);

@@ -241,9 +241,16 @@ void GpuChecks::check_eviction(const GpuView& after, const Unit& victim, const A
         };
         cluster_.ledger.check("no other team evicts covered work", !held_throughout(is_covered),
                               fmt::format("{} evicts {}", by->brief.name, victim.name()));
+        // The victims were chosen on a state in which more of the team's work may have been running.
+        int64_t just_ended = 0;
+        held_throughout([&](const GpuView& view) {
+            just_ended = std::max(
+                just_ended, view.count_gpus_down_to(victim) - history_.back().count_gpus_down_to(victim));
+            return true;
+        });
         const auto was_needed = [&](const Unit& lost) {
             return lost.team() == victim.team() && !after.unit_of(lost.allocs[0]->brief.id) &&
-                   after.count_gpus_down_to(victim) + std::ssize(lost.gpus) >
+                   after.count_gpus_down_to(victim) + just_ended + std::ssize(lost.gpus) >
                        after.quota(victim.team()).guarantee;
         };
         cluster_.ledger.check("only a team's last victim takes it below its guarantee",
