@@ -83,7 +83,10 @@ void pause_rollout(Replica& replica, const cluster::DeploymentPauseRequest& r, D
         std::string(r.pause() ? model::kDeploymentPaused : model::kDeploymentRunning));
     update.mutable_update()->set_description(r.pause() ? "Deployment is paused"
                                                        : running_description(**deployment));
-    if (!r.pause())
+    // Replicas that have waited for the promotion can run the earlier version during a pause.
+    const bool awaits_canaries = std::ranges::any_of(
+        (*deployment)->task_groups(), [](const auto& group) { return awaits_promotion(group.second); });
+    if (!r.pause() || awaits_canaries)
         if (auto eval = eval_for(replica.runtime, *state, **deployment); !eval.id().empty())
             *update.mutable_eval() = std::move(eval);
     propose_update(replica, std::move(update), r.write().request_id(), std::move(done));
