@@ -109,7 +109,8 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     static_cast<QueueEntry&>(waiting) = order_.entry_for(eval, state, now_);
     waiting.exceeds_quota = waiting.quota_alone && waiting.job && exceeds_quota_alone(state, *waiting.job);
     const bool had_turn = has_turn(eval->id());
-    failed_claims_ += had_turn && current_->claims && current_->waiting.since == waiting.since;
+    const bool has_progressed = had_turn && current_->waiting.since != waiting.since;
+    failed_claims_ += had_turn && current_->claims && !has_progressed;
     EvalPtr other = ranks_.contains(id) ? find(id)->eval : nullptr;
     if (other && other->id() == eval->id()) other = nullptr;
     if (other && waits_since(*other) > waits_since(*eval)) {
@@ -146,6 +147,8 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     }
     // Skip the events of this call: the job's own reservation never held it back.
     queued.checked = up_to_date ? freed_.epoch() : attempt.epoch;
+    // An array that has stopped for its teammates can still claim what they leave.
+    if (queued.postponed && has_progressed) queued.checked = 0;
     return other;
 }
 
