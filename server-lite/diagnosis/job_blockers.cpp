@@ -121,9 +121,9 @@ std::string describe_capacity_wait(const model::Evaluation& eval, const model::F
         return std::ranges::count(group.second.shortages(), model::ShortageKind::Reserved,
                                   model::shortage_kind) > 0;
     });
-    const std::string cause = is_reserved            ? "the free capacity is reserved for another job"
-                              : forecast.estimated() ? "waiting for jobs that have no max_run_duration"
-                                                     : "waiting for other jobs to end";
+    std::string cause = is_reserved            ? "the free capacity is reserved for another job"
+                        : forecast.estimated() ? "waiting for jobs that have no max_run_duration"
+                                               : "waiting for other jobs to end";
     const auto times = forecast.overrides();
     if (times == 0) return cause;
     return fmt::format("{}; guaranteed work has postponed it {} time{}", cause, times, times == 1 ? "" : "s");

@@ -142,6 +142,7 @@ void GangMembers::excuse_failures() {
         std::ranges::none_of(members_, &GangMember::missing))
         return;
     std::vector<AllocPtr> records;
+    records.reserve(members_.size());
     for (const auto& member : members_)
         records.push_back(member.phase == GangMember::Unplaced ? nullptr : member.record);
     excused_reschedules_ = server::excused_reschedules(work_.state, records);
