@@ -168,7 +168,7 @@ class SharedGpuCluster(unittest.TestCase):
 
     def check_bad_input(self) -> None:
         for command, message in {"usage -period week": "expected hour, day or month",
-                                 "usage -by team": "expected namespace, job or user",
+                                 "usage -by team": "expected namespace or job, or user",
                                  "usage -by user -job x": "covers all jobs",
                                  "usage -start yesterday": "expected YYYY-MM-DD",
                                  "usage -period hour -start 2020-01-01": "kept for 192 hours",

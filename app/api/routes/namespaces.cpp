@@ -115,7 +115,8 @@ Status read_report_options(const ExchangePtr& exchange, cluster::UsageReportRequ
     };
     const auto by = option("by");
     if (!by.empty() && by != "namespace" && by != "job" && by != "user")
-        return make_error(Code::InvalidArgument, "cannot group by {:?}: expected namespace, job or user", by);
+        return make_error(Code::InvalidArgument, "cannot group by {:?}: expected namespace or job, or user",
+                          by);
     request.set_by_job(by == "job");
     request.set_by_user(by == "user");
     request.set_job_id(option("job"));
