@@ -56,6 +56,12 @@ struct QueueEntry {
             listed = true;
             text = fmt::format("{} ({}: {})", job.id(), row.reason(), row.description());
             names_reservation = row.description().find("reserv") != std::string::npos;
+            // A covered service precedes its team's batch work, whatever its place.
+            follows_own_team |=
+                names_reservation && std::ranges::any_of(queue.jobs(), [&](const auto& other) {
+                    return other.namespace_() == job.namespace_() && other.job_id() != job.id() &&
+                           other.type() == model::kJobTypeService && other.covered();
+                });
             return;
         }
         follows_reservation = follows_own_team = false;
