@@ -2,6 +2,7 @@
 #include "agent/agent.h"
 
 #include "agent/agent_impl.h"
+#include "agent/host/plugin_status.h"
 #include "agent/task_config_check.h"
 
 namespace drover::agent {
@@ -68,39 +69,39 @@ Status ClientAgent::Impl::start() {
     csi_->end_unknown([&, kept = find_instances(task_state_dir(client_))](const std::string& alloc) {
         return known(alloc) || kept.contains(alloc);
     });
-    runner_deps_ =
-        wire_runners({.io = io_,
-                      .pool = *pool_,
-                      .end_pool = *end_pool_,
-                      .removal_pool = *removal_pool_,
-                      .store = *store_,
-                      .users = *users_,
-                      .logs = *logd_,
-                      .networks = *networks_,
-                      .artifacts = *artifacts_,
-                      .cluster = cluster_,
-                      .sockets = *options_.sockets,
-                      .services = *services_,
-                      .csi = *csi_,
-                      .consuls = options_.consuls,
-                      .vaults = options_.vaults,
-                      .tokens = integrations_->tokens(),
-                      .peers = *options_.peers,
-                      .driver = [this](const std::string& name) { return host_->driver(name); },
-                      .node = [this] { return this->node(); },
-                      .reserve = [this](const auto& given) { return devices_->reserve(given); },
-                      .device_fault = [this](const auto& given) { return devices_->trouble(given); },
-                      .client = client_,
-                      .region = options_.config->region(),
-                      .boot_id = boot_id_,
-                      .logd_binary = options_.libexec_dir + "/drover-logd",
-                      .device_claims = device_claims_.get(),
-                      .prober = &prober_,
-                      .volume_monitor = volume_monitor_.get(),
-                      .gpus = gpus_.get(),
-                      .node_check = node_check_.get(),
-                      .libexec_dir = options_.libexec_dir,
-                      .device_stats = [this] { return devices_->stats(); }});
+    runner_deps_ = wire_runners(
+        {.io = io_,
+         .pool = *pool_,
+         .end_pool = *end_pool_,
+         .removal_pool = *removal_pool_,
+         .store = *store_,
+         .users = *users_,
+         .logs = *logd_,
+         .networks = *networks_,
+         .artifacts = *artifacts_,
+         .cluster = cluster_,
+         .sockets = *options_.sockets,
+         .services = *services_,
+         .csi = *csi_,
+         .consuls = options_.consuls,
+         .vaults = options_.vaults,
+         .tokens = integrations_->tokens(),
+         .peers = *options_.peers,
+         .driver = [this](const std::string& name) { return host_->driver(name); },
+         .node = [this] { return this->node(); },
+         .reserve = [this](const auto& given, const auto& task) { return devices_->reserve(given, task); },
+         .device_fault = [this](const auto& given) { return devices_->trouble(given); },
+         .client = client_,
+         .region = options_.config->region(),
+         .boot_id = boot_id_,
+         .logd_binary = options_.libexec_dir + "/drover-logd",
+         .device_claims = device_claims_.get(),
+         .prober = &prober_,
+         .volume_monitor = volume_monitor_.get(),
+         .gpus = gpus_.get(),
+         .node_check = node_check_.get(),
+         .libexec_dir = options_.libexec_dir,
+         .device_stats = [this] { return devices_->stats(); }});
     registry_ = std::make_unique<AllocRegistry>(*runner_deps_, collect_rules(client_),
                                                 [this](std::unique_ptr<model::Allocation> update) {
                                                     metrics_->reported(*update);
@@ -238,6 +239,7 @@ void ClientAgent::Impl::make_link() {
         restores_->refresh();
         report = usage->sample(devices_->stats(), mono_now());
         device_claims_->report(report);
+        report_plugin_problems(host_->plugins(), host_->devices(), report);
         disks_->report(report);
         if (options_.report_certificates) options_.report_certificates(report);
         runner_deps_->tasks.reaper->report(report);

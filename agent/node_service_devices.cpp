@@ -22,7 +22,7 @@ Status NodeService::release_gpus(bool resume) {
             return Error(Code::Unavailable, "the node's plugins are still starting");
     const std::lock_guard lock(maintenance_mutex_);
     auto plugins = sources_.plugins->devices();
-    std::erase_if(plugins, [](const auto& plugin) { return !plugin->has_gpus(); });
+    std::erase_if(plugins, [](const auto& plugin) { return !plugin->has_accelerators(); });
     if (plugins.empty()) return Error(Code::FailedPrecondition, "the node has no GPUs");
     bool has_begun = false;
     for (const auto& plugin : plugins) {
@@ -51,7 +51,7 @@ Status NodeService::return_gpus() {
     for (const auto& plugin : sources_.plugins->devices()) {
         if (plugin->maintenance() != Maintenance::None)
             DROVER_CHECK(plugin->set_maintenance(Maintenance::None));
-        else if (!plugin->has_gpus())
+        else if (!plugin->has_accelerators())
             continue;
         if (!plugin->is_running()) DROVER_CHECK(restart_plugin(plugin->name()));
     }

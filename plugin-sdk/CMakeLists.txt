@@ -51,6 +51,7 @@ drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
     testing/checks_cgroup.cpp
     testing/checks_claims.cpp
     testing/checks_device.cpp
+    testing/checks_device_model.cpp
     testing/checks_driver.cpp
     testing/checks_filesystem.cpp
     testing/checks_isolation.cpp

@@ -75,6 +75,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation http
     rpc/connection_limiter_test.cpp
     rpc/page_test.cpp
     scheduler/hardware/device_match_test.cpp
+    scheduler/hardware/device_model_test.cpp
     scheduler/place/feasible_test.cpp
     scheduler/hardware/fit_test.cpp
     scheduler/hardware/fragmentation_test.cpp

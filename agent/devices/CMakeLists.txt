@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_devices ROOM agent PCH FULL DEPS base proto SUBS agent_store LIBS drover_proto_client
+drover_room(NAME agent_devices ROOM agent PCH FULL DEPS base model proto SUBS agent_host agent_store LIBS drover_proto_client
   SRCS
+    device_assignments.cpp
     device_claims.cpp
     device_lookup.cpp
     device_manager.cpp

@@ -3,6 +3,7 @@
 #include "agent/devices/device_claims.h"
 
 #include "agent/common/strand.h"
+#include "agent/devices/device_assignments.h"
 #include "agent/store/store.h"
 #include "base/backoff.h"
 #include "base/log.h"
@@ -36,18 +37,6 @@ std::string device_labels(const Record& record) {
     std::vector<std::string> labels;
     for (const auto& device : record.devices()) labels.push_back(device_label(device));
     return join(labels, ", ");
-}
-
-// If the shares differ, the claim has the smallest, so that the plugin never wipes a device that others use.
-sdk::DeviceClaim to_plugin_claim(const Record& record) {
-    sdk::DeviceClaim out{record.alloc_id(), record.task(), record.namespace_(), record.job_id(), {}};
-    for (const auto& device : record.devices()) {
-        const auto& id = device.device_ids(0);
-        if (std::ranges::count(out.device_ids, id) == 0) out.device_ids.push_back(id);
-        if (device.share() > 0 && (out.share.part == 0 || device.share() < out.share.part))
-            out.share = {device.share(), device.memory_mb()};
-    }
-    return out;
 }
 
 bool has_code(const Status& status, Code code) {
@@ -96,8 +85,10 @@ void DeviceClaims::load(const std::vector<std::string>& stored,
             log::error(kClaimLog, "cannot read a stored device claim; its devices will not be released");
             continue;
         }
-        if (record.ended_at() == 0 && !is_known(record.alloc_id())) claim->orphaned_at = unix_now();
         claims_[claim_key(record)] = claim;
+        if (record.ended_at() != 0 || is_known(record.alloc_id())) continue;
+        claim->orphaned_at = unix_now();
+        if (record.only_slots()) erase(*claim);
     }
     reconcile();
 }
@@ -182,24 +173,32 @@ bool DeviceClaims::abandon(const std::string& device_id) {
 
 // ---- reports
 
+std::vector<int64_t> DeviceClaims::slots_of(const sdk::DeviceClaim& task, const std::string& plugin,
+                                            const std::string& id) const {
+    const Lock lock(mutex_);
+    const auto found = claims_.find({{task.alloc_id, task.task_name}, plugin});
+    return found == claims_.end() ? std::vector<int64_t>()
+                                  : to_plugin_claim(found->second->record).assignments[id].slots;
+}
+
 void DeviceClaims::apply(model::Node& node) const {
+    const model::DeviceList listed(node);
+    std::vector<model::NodeDevice*> instances;
+    for (auto& group : *node.mutable_node_resources()->mutable_devices())
+        for (auto& instance : *group.mutable_instances()) instances.push_back(&instance);
     const Lock lock(mutex_);
     for (const auto& [key, claim] : claims_) {
         const auto problem = claim->problem();
-        if (problem.empty()) continue;
-        for (auto& group : *node.mutable_node_resources()->mutable_devices())
-            for (auto& instance : *group.mutable_instances()) {
-                model::AllocatedDeviceResource shown;
-                shown.set_vendor(group.vendor());
-                shown.set_type(group.type());
-                shown.set_name(group.name());
-                shown.add_device_ids(instance.id());
-                shown.add_cards(instance.locality().pci_bus_id());
-                const auto is_shown = [&](const auto& device) { return is_same_device(device, shown); };
-                if (!instance.healthy() || std::ranges::none_of(claim->record.devices(), is_shown)) continue;
-                instance.set_healthy(false);
-                instance.set_health_description("not released after its last task: " + problem);
-            }
+        if (problem.empty() && !claim->is_resetting()) continue;
+        for (const auto& device : claim->record.devices()) {
+            const auto at = listed.find(model::identity_of(device, 0));
+            if (!at || !instances[*at]->healthy()) continue;
+            auto& instance = *instances[*at];
+            if (claim->is_resetting()) instance.set_state(std::string(model::kDeviceResetting));
+            if (problem.empty()) continue;
+            instance.set_healthy(false);
+            instance.set_health_description("not released after its last task: " + problem);
+        }
     }
 }
 
@@ -237,11 +236,11 @@ void DeviceClaims::reconcile() {
         next = start.result ? starts_.erase(next) : std::next(next);
     }
 
-    std::string problems;
+    std::string shown;
     for (const auto& [key, claim] : claims_)
-        if (const auto problem = claim->problem(); !problem.empty())
-            problems += device_labels(claim->record) + problem;
-    if (std::exchange(problems_, problems) != problems) run_on(io_, on_change_);
+        if (const auto problem = claim->problem(); !problem.empty() || claim->is_resetting())
+            shown += device_labels(claim->record) + problem;
+    if (std::exchange(shown_, shown) != shown) run_on(io_, on_change_);
     reconciled_.notify_all();
 
     if (wake_ns_ == 0) return;
@@ -288,7 +287,8 @@ bool DeviceClaims::advance_prepare(Start& start, const Record& wanted) {
     const auto found = claims_.find(claim_key(wanted));
     const ClaimPtr claim = found == claims_.end() ? nullptr : found->second;
     const bool running = plugin && plugin->is_running();
-    if (!claim && running && !plugin->may_prepare()) return true;
+    const ReportedDevices reported(sources_);
+    if (!claim && running && !plugin->may_prepare() && !needs_slots(reported, wanted)) return true;
     // The other task is not named, since it may be in a namespace that the reader cannot see.
     if (claim && claim->record.ended_at() != 0) {
         start.wait(fmt::format("Waiting for device {} to be released", device_labels(wanted)));
@@ -311,17 +311,30 @@ bool DeviceClaims::advance_prepare(Start& start, const Record& wanted) {
         claim->in_call = claim->record;
         plugin->prepare(to_plugin_claim(claim->record), handle_with(&DeviceClaims::on_prepared, claim));
     } else {
-        const auto fresh = claims_[claim_key(wanted)] = std::make_shared<Claim>();
-        fresh->record = wanted;
-        save(fresh);
+        create_claim(start, wanted, reported);
     }
     return false;
 }
 
+void DeviceClaims::create_claim(Start& start, const Record& wanted, const ReportedDevices& reported) {
+    const auto claim = std::make_shared<Claim>();
+    claim->record = wanted;
+    std::vector<const Record*> others;
+    for (const auto& [key, other] : claims_) others.push_back(&other->record);
+    if (const auto assigned = assign_configs(reported, claim->record); !assigned)
+        start.result = prepare_failure(wanted, assigned.error().message(), Retry::No);
+    else if (const auto* full = assign_slots(reported, others, claim->record))
+        start.wait(fmt::format("Waiting for a share of device {} to be released", device_label(*full)));
+    else
+        save(claims_[claim_key(wanted)] = claim);
+}
+
 void DeviceClaims::on_prepared(Claim& claim, const Status& status) {
     claim.in_call.reset();
-    if (has_code(status, Code::Unimplemented)) return erase(claim);
-    if (status) {
+    const bool is_unsupported = has_code(status, Code::Unimplemented);
+    if (is_unsupported && !has_slots(claim.record)) return erase(claim);
+    if (status || is_unsupported) {
+        claim.record.set_only_slots(is_unsupported);
         claim.record.set_prepared_boot_id(boot_id_);
         return save(claims_.at(claim_key(claim.record)));
     }
@@ -348,6 +361,8 @@ void DeviceClaims::advance_release(const ClaimPtr& claim) {
     if (may_still_run(claim->record)) {
         on_released(*claim, Error(Code::FailedPrecondition, "the task's driver has not removed it yet"));
         wake_at(claim->retries.next_ns);
+    } else if (claim->record.only_slots()) {
+        erase(*claim);
     } else if (plugin && plugin->is_running()) {
         claim->retries.plugin_absent_since_ns = 0;
         claim->in_call = claim->record;
@@ -388,8 +403,10 @@ std::vector<Record> DeviceClaims::assign_to_plugins(Record& task) const {
     const auto devices = std::exchange(*task.mutable_devices(), {});
     const Record identity = task;
     std::vector<Record> out;
+    const ReportedDevices reported(sources_);
     for (const auto& given : devices) {
-        const auto plugin = find_device_source(sources_, given);
+        const auto* entry = reported.find_group(given);
+        const auto plugin = entry != nullptr ? entry->source : nullptr;
         Record* target = &task;
         if (plugin) {
             const auto same =
@@ -402,13 +419,18 @@ std::vector<Record> DeviceClaims::assign_to_plugins(Record& task) const {
     return out;
 }
 
-// Returns a device of `wanted` that another claim holds. Shares of a device do not exclude each other.
+// Returns a device of `wanted` that another claim holds or excludes. Shares of a device do not exclude each
+// other.
 const model::AllocatedDeviceResource* DeviceClaims::find_taken(const Record& wanted) const {
+    const ReportedDevices reported(sources_);
     for (const auto& [key, claim] : claims_)
         for (const auto& held : (claim->in_call ? *claim->in_call : claim->record).devices())
-            for (const auto& device : wanted.devices())
-                if (is_same_device(held, device) && (held.share() == 0 || device.share() == 0))
+            for (const auto& device : wanted.devices()) {
+                const auto a = model::identity_of(held, 0), b = model::identity_of(device, 0);
+                const bool are_shares = held.share() > 0 && device.share() > 0;
+                if (reported.list().is_same(a, b) ? !are_shares : reported.list().exclude_each_other(a, b))
                     return &device;
+            }
     return nullptr;
 }
 

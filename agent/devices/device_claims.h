@@ -64,7 +64,11 @@ class DeviceClaims : public std::enable_shared_from_this<DeviceClaims> {
     // Gives up the failing releases of a device, for an operator. Returns false if there are none.
     bool abandon(const std::string& device_id);
 
-    // Marks the devices whose release has failed as unhealthy.
+    // Returns the slots that the task's share of a device has.
+    std::vector<int64_t> slots_of(const sdk::DeviceClaim& task, const std::string& plugin,
+                                  const std::string& id) const;
+
+    // Marks the devices that are being released as resetting, and as unhealthy if that has failed.
     void apply(model::Node& node) const;
     void report(model::NodeReport& report) const;
 
@@ -87,6 +91,7 @@ class DeviceClaims : public std::enable_shared_from_this<DeviceClaims> {
         Retries retries;
 
         std::string problem() const;
+        bool is_resetting() const { return record.ended_at() != 0 && !record.only_slots(); }
     };
     struct Start {
         Record unassigned;            // the devices whose plugin has not been found yet
@@ -108,6 +113,7 @@ class DeviceClaims : public std::enable_shared_from_this<DeviceClaims> {
     void advance_adoption(Record& task);
     void advance_start(Start& start);
     bool advance_prepare(Start& start, const Record& wanted);
+    void create_claim(Start& start, const Record& wanted, const ReportedDevices& reported);
     void advance_release(const ClaimPtr& claim);
     void on_prepared(Claim& claim, const Status& status);
     void on_released(Claim& claim, const Status& status);
@@ -140,7 +146,7 @@ class DeviceClaims : public std::enable_shared_from_this<DeviceClaims> {
     std::map<ClaimKey, ClaimPtr> claims_;
     std::map<TaskKey, Start> starts_;
     std::map<TaskKey, Record> adoptions_;  // with the devices whose plugin has not been found yet
-    std::string problems_;                 // a summary, to notice changes
+    std::string shown_;                    // a summary of the effect of apply(), to notice changes
     Leftovers leftovers_;
     bool releasing_ = false;
     bool stopped_ = false;

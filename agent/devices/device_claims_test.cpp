@@ -19,11 +19,9 @@ namespace {
 
 struct ScriptedSource : DeviceSource {
     const std::string& name() const override { return own_name; }
-    std::vector<sdk::DeviceGroup> groups() const override {
-        return {{"acme", "fpga", "a", {}, {}}, {"acme", "fpga", "b", {}, {}}};
-    }
+    std::vector<sdk::DeviceGroup> groups() const override { return listed; }
     std::vector<sdk::DeviceGroupStats> stats() const override { return {}; }
-    void reserve(std::vector<std::string>, sdk::DeviceShare, Done<sdk::DeviceReservation>) override {}
+    void reserve(const sdk::DeviceClaim&, Done<sdk::DeviceReservation>) override {}
     void clear_fault(const std::string&, Done<void>) override {}
     bool is_running() const override { return running; }
     bool may_prepare() const override { return prepares; }
@@ -33,12 +31,15 @@ struct ScriptedSource : DeviceSource {
         calls.emplace_back(fmt::format("{} {} {}", method, claim.alloc_id, join(claim.device_ids, ",")),
                            done);
         share = claim.share.part;
+        assignments = claim.assignments;
     }
 
     const std::string own_name = "fpga";
     bool running = true, prepares = true;
     std::deque<std::pair<std::string, Done<void>>> calls;
     double share = 0;
+    std::map<std::string, sdk::DeviceAssignment> assignments;
+    std::vector<sdk::DeviceGroup> listed = {{"acme", "fpga", "a", {}, {}}, {"acme", "fpga", "b", {}, {}}};
 };
 
 class Claims : public testing::Test {
@@ -162,6 +163,80 @@ TEST_F(Claims, AreOnePerPluginAndPreparedOncePerBoot) {
     EXPECT_EQ(stored_at_restart_, 0U);
 }
 
+TEST_F(Claims, APartWaitsForTheReleaseOfItsParent) {
+    plugin_->listed[0].devices = {{"0", true, "", ""}};
+    plugin_->listed[1].devices = {{"0a", true, "", ""}};
+    plugin_->listed[1].devices[0].parent = "0";
+    run(task("A"));
+    claims_->release(task("A"));
+    start(task("B", "0a", 0, "b"));
+    expect_call("release A 0");
+    EXPECT_EQ(events_, std::vector<std::string>{"Waiting for device acme/fpga/b[0a] to be released"});
+    answer("release A 0");
+    answer("prepare B 0a");
+}
+
+TEST_F(Claims, ADeviceIsResettingUntilItIsReleased) {
+    const auto state = [&] {
+        model::Node node;
+        auto& group = *node.mutable_node_resources()->add_devices();
+        group.set_vendor("acme");
+        group.set_type("fpga");
+        group.set_name("a");
+        group.add_instances()->set_id("0");
+        group.mutable_instances(0)->set_healthy(true);
+        claims_->apply(node);
+        return group.instances(0).healthy() ? group.instances(0).state() : "unhealthy";
+    };
+    run(task("A"));
+    EXPECT_EQ(state(), "");
+    claims_->release(task("A"));
+    expect_call("release A 0");
+    EXPECT_EQ(state(), "resetting");
+    answer("release A 0");
+    EXPECT_EQ(state(), "");
+    EXPECT_EQ(changes_, 2);
+}
+
+TEST_F(Claims, SharesKeepTheirSlotsAcrossRestarts) {
+    plugin_->listed[0].device_class = sdk::DeviceClass::Other;
+    plugin_->listed[0].sharing.replicas = 4;
+    const auto slots = [&](const std::string& alloc_id) {
+        return fmt::to_string(fmt::join(claims_->slots_of({alloc_id, "t", "", "", {}}, "fpga", "0"), ","));
+    };
+    run(task("A", "0", 0.25));
+    EXPECT_EQ(plugin_->assignments.at("0").slots, std::vector<int64_t>{0});
+    start(task("B", "0", 0.5));
+    answer("prepare B 0", Error(Code::Unimplemented, ""));
+    EXPECT_TRUE(started("B"));
+    restart();
+    EXPECT_EQ(slots("B"), "1,2");
+    claims_->release(task("A"));
+    start(task("C", "0", 0.5));
+    answer("release A 0");
+    EXPECT_EQ(events_.back(), "Waiting for a share of device acme/fpga/a[0] to be released");
+    answer("prepare C 0");
+    EXPECT_EQ(slots("C"), "0,3");
+    claims_->release(task("B"));
+    expect_no_call();
+    EXPECT_EQ(slots("B"), "");
+}
+
+TEST_F(Claims, CarryTheJobsConfigUntilTheRelease) {
+    plugin_->listed[0].config_schema =
+        sdk::HclSpec::object({{"mode", sdk::HclSpec::attr("mode", "string", true)}});
+    auto configured = task("A");
+    (*configured.mutable_devices(0)->mutable_config()->mutable_fields())["mode"].set_string_value("x");
+    run(configured);
+    restart();
+    claims_->release(task("A"));
+    answer("release A 0");
+    EXPECT_EQ(plugin_->assignments.at("0").config, "\x81\xa4mode\xa1x");
+    start(task("B"));
+    ASSERT_TRUE(results_.contains("B"));
+    EXPECT_NE(results_["B"].error().message().find("mode"), std::string::npos);
+}
+
 TEST_F(Claims, AreStoredBeforeEachCall) {
     start(task("A"));
     EXPECT_TRUE(plugin_->calls.empty());
@@ -274,14 +349,14 @@ TEST_F(Claims, AFailedReleaseIsReportedUntilItSucceeds) {
     claims_->release(task("A"));
     EXPECT_EQ(health(), "healthy");
     answer("release A 0", Error(Code::Internal, "stuck"));
-    EXPECT_EQ(changes_, 1);
+    EXPECT_EQ(changes_, 2);  // resetting, and then unhealthy
     restart();
     EXPECT_EQ(health(), "not released after its last task: stuck");
     EXPECT_EQ(problem(), "acme/fpga/a[0]: stuck");
     answer("release A 0");
     EXPECT_EQ(health(), "healthy");
     EXPECT_EQ(problem(), "");
-    EXPECT_EQ(changes_, 3);
+    EXPECT_EQ(changes_, 4);
 }
 
 TEST_F(Claims, AnOperatorAbandonsTheDevicesOfARemovedPlugin) {

@@ -8,7 +8,9 @@
 #include <thread>
 #include <tuple>
 
+#include "agent/devices/device_assignments.h"
 #include "agent/devices/device_claims.h"
+#include "agent/host/config_schema.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -86,6 +88,27 @@ void keep_own_use(model::DeviceStats& stats, const model::AllocatedDeviceResourc
     summary.set_int_numerator_val(used);
     if (given.memory_mb() > 0 && summary.unit() == "MiB") summary.set_int_denominator_val(given.memory_mb());
     summary.set_desc("Usage of this task's share");
+    if (summary.unit() != "MiB") return;
+    stats.mutable_usage()->set_memory_mb(used);
+    if (given.memory_mb() > 0) stats.mutable_usage()->set_total_memory_mb(given.memory_mb());
+}
+
+void describe_group(const sdk::DeviceGroup& in, model::NodeDeviceResource& out) {
+    out.set_device_class(device_class_name(in));
+    out.set_last_resort(in.last_resort);
+    if (in.valid_sets.connected) out.mutable_valid_sets()->set_connected(true);
+    for (const auto& set : in.valid_sets.listed)
+        out.mutable_valid_sets()->add_listed()->mutable_values()->Assign(set.begin(), set.end());
+    // Lets a job exclude parts, whatever the plugin.
+    if (std::ranges::any_of(in.devices, [](const sdk::Device& device) { return !device.parent.empty(); }) &&
+        !in.attributes.contains("kind"))
+        (*out.mutable_attributes())["kind"].set_string("partition");
+    if (!in.config_schema) return;
+    if (const auto schema = ConfigSchema::compile(*in.config_schema))
+        out.set_config_schema(schema->serialized());
+    else
+        log::warn(kLog, "a device group has an invalid config schema",
+                  {{"group", model::group_name(out)}, {"error", schema.error().message()}});
 }
 
 model::NodeDeviceResource to_model(const sdk::DeviceGroup& in, const model::NodeTopology& topology) {
@@ -99,12 +122,18 @@ model::NodeDeviceResource to_model(const sdk::DeviceGroup& in, const model::Node
         instance.set_id(device.id);
         instance.set_healthy(device.healthy);
         instance.set_health_description(device.health_description);
+        instance.set_parent(device.parent);
+        if (device.state != sdk::DeviceState::Ready)
+            instance.set_state(std::string(
+                device.state == sdk::DeviceState::Absent ? model::kDeviceAbsent : model::kDeviceResetting));
         locate(device, topology, instance);
     }
+    describe_group(in, out);
     if (in.sharing.replicas > 1 || in.sharing.memory_mb > 0) {
         out.mutable_sharing()->set_replicas(in.sharing.replicas);
         out.mutable_sharing()->set_memory_mb(in.sharing.memory_mb);
         out.mutable_sharing()->set_enforced(in.sharing.enforced);
+        out.mutable_sharing()->set_between_namespaces(in.sharing.between_namespaces);
     }
     return out;
 }
@@ -138,6 +167,11 @@ model::DeviceStats to_model(const sdk::DeviceStats& in) {
     *out.mutable_summary() = to_model(in.summary);
     *out.mutable_stats() = to_model(in.stats);
     out.set_timestamp(in.timestamp_unix_ns);
+    auto usage = model::usage_of(out);
+    if (in.utilization_percent) usage.set_percent(*in.utilization_percent);
+    if (in.memory_used_mb) usage.set_memory_mb(*in.memory_used_mb);
+    if (in.memory_total_mb) usage.set_total_memory_mb(*in.memory_total_mb);
+    if (usage.ByteSizeLong() > 0) *out.mutable_usage() = std::move(usage);
     return out;
 }
 
@@ -198,9 +232,11 @@ DeviceManager::DeviceManager(Sources sources, DeviceClaims& claims) : DeviceMana
 
 void DeviceManager::apply(model::Node& node) const {
     std::map<std::tuple<std::string, std::string, std::string>, sdk::DeviceGroup> all;
+    std::map<decltype(all)::key_type, std::string> plugins;
     for (const auto& source : sources_()) {
         for (auto& group : source->groups()) {
             auto key = std::tuple(group.vendor, group.type, group.name);
+            plugins.try_emplace(key, source->name());
             if (!all.emplace(std::move(key), group).second) {
                 log::warn(kLog, "another plugin already provides these devices",
                           {{"plugin", source->name()},
@@ -210,8 +246,10 @@ void DeviceManager::apply(model::Node& node) const {
     }
     auto& devices = *node.mutable_node_resources()->mutable_devices();
     devices.Clear();
-    for (const auto& [key, group] : all)
-        *devices.Add() = to_model(group, node.node_resources().processors().topology());
+    for (const auto& [key, group] : all) {
+        auto& added = *devices.Add() = to_model(group, node.node_resources().processors().topology());
+        added.set_plugin(plugins[key]);
+    }
     std::vector<std::string> evacuated;
     for (const auto& [key, group] : all)
         for (const auto& device : group.devices)
@@ -223,42 +261,49 @@ void DeviceManager::apply(model::Node& node) const {
 }
 
 std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) const {
-    std::vector<sdk::DeviceGroup> groups;
-    for (const auto& source : sources_())
-        for (auto& group : source->reported())
-            if (group.vendor == given.vendor() && group.type == given.type())
-                groups.push_back(std::move(group));
+    const ReportedDevices reported(sources_);
     for (int i = 0; i < given.device_ids_size(); ++i) {
-        const auto& id = given.device_ids(i);
-        const auto card = i < given.cards_size() ? given.cards(i) : "";
-        const sdk::Device *same = nullptr, *on_card = nullptr;
-        for (const auto& group : groups)
-            for (const auto& device : group.devices) {
-                const bool here = !card.empty() && device.pci_bus_id == card;
-                if (device.id == id && (here || group.name == given.name())) same = &device;
-                if (here) on_card = &device;
-            }
-        const auto name = fmt::format("{}/{}/{}[{}]", given.vendor(), given.type(), given.name(), id);
-        if (same && !same->healthy && !same->draining)
-            return fmt::format("{}: {}", name, same->health_description);
-        if (!same && on_card)
-            return fmt::format("{}: the device no longer exists; its card now has {}", name, on_card->id);
+        const auto held = model::identity_of(given, i);
+        const auto name = fmt::format("{}[{}]", held.group, held.id);
+        if (const auto* entry = reported.find(held)) {
+            if (entry->device->healthy || entry->device->draining) continue;
+            return fmt::format("{}: {}", name, entry->device->health_description);
+        }
+        for (const auto& other : reported.list().all())
+            if (other.vendor == held.vendor && model::is_same_card(other, held))
+                return fmt::format("{}: the device no longer exists; its card now has {}", name, other.id);
     }
     return "";
 }
 
-Result<sdk::DeviceReservation> DeviceManager::reserve(const model::AllocatedDeviceResource& wanted) const {
+Result<sdk::DeviceClaim> DeviceManager::claim_for(const ReportedDevices::Entry& owner,
+                                                  const model::AllocatedDeviceResource& wanted,
+                                                  sdk::DeviceClaim task) const {
+    DROVER_TRY(const auto config, encode_device_config(*owner.group, wanted));
+    task.device_ids.assign(wanted.device_ids().begin(), wanted.device_ids().end());
+    task.share = {wanted.share(), wanted.memory_mb()};
+    for (const auto& id : task.device_ids) {
+        task.assignments[id].config = config;
+        if (claims_ != nullptr)
+            task.assignments[id].slots = claims_->slots_of(task, owner.source->name(), id);
+    }
+    return task;
+}
+
+Result<sdk::DeviceReservation> DeviceManager::reserve(const model::AllocatedDeviceResource& wanted,
+                                                      const sdk::DeviceClaim& task) const {
     const int64_t until = mono_now() + reserve_wait_ns_;
     for (;;) {
         Error last(Code::NotFound, "no device plugin on this node provides them", Retry::Yes);
-        if (auto source = find_device_source(sources_, wanted)) {
+        const ReportedDevices reported(sources_);
+        if (const auto* owner = reported.find_group(wanted)) {
+            const auto& source = owner->source;
             if (source->maintenance() != Maintenance::None)
                 return classify_refusal(*source, wanted,
                                         Error(Code::FailedPrecondition, "it is released for maintenance"));
-            auto reserved = call_plugin<sdk::DeviceReservation>([&](auto done) {
-                source->reserve({wanted.device_ids().begin(), wanted.device_ids().end()},
-                                {wanted.share(), wanted.memory_mb()}, std::move(done));
-            });
+            DROVER_TRY(const auto claim, claim_for(*owner, wanted, task));
+            auto reserved = call_plugin<sdk::DeviceReservation>(
+                [&](auto done) { source->reserve(claim, std::move(done)); });
             if (reserved) return reserved;
             if (!plugin_lost(reserved.error())) return classify_refusal(*source, wanted, reserved.error());
             last = Error(reserved.error().code(), reserved.error().message(), Retry::Yes);
@@ -291,8 +336,13 @@ Status DeviceManager::clear_fault(const std::string& device_id) const {
 std::vector<model::DeviceGroupStats> DeviceManager::stats() const {
     std::vector<model::DeviceGroupStats> out;
     for (const auto& source : sources_()) {
+        const auto groups = source->reported();
         for (const auto& group : source->stats()) {
             auto& to = out.emplace_back();
+            for (const auto& known : groups)
+                if (std::tie(known.vendor, known.type, known.name) ==
+                    std::tie(group.vendor, group.type, group.name))
+                    to.set_device_class(device_class_name(known));
             to.set_vendor(group.vendor);
             to.set_type(group.type);
             to.set_name(group.name);
@@ -308,21 +358,24 @@ std::vector<model::DeviceGroupStats> DeviceManager::stats(
     const std::string& task) const {
     std::vector<model::DeviceGroupStats> out;
     if (given.empty()) return out;
+    const ReportedDevices reported(sources_);
     for (const auto& group : stats()) {
         model::DeviceGroupStats part;
-        for (const auto* one : given) {
-            if (one->vendor() != group.vendor() || one->type() != group.type() || one->name() != group.name())
-                continue;
-            for (const auto& id : one->device_ids()) {
-                const auto found = group.instance_stats().find(id);
-                if (found != group.instance_stats().end())
-                    keep_own_use((*part.mutable_instance_stats())[id] = found->second, *one, alloc_id, task);
+        for (const auto* one : given)
+            for (int i = 0; i < one->device_ids_size(); ++i) {
+                const auto held = model::identity_of(*one, i);
+                const auto at = reported.list().find(held);
+                const auto found = group.instance_stats().find(held.id);
+                if (at && reported.list().all()[*at].group == model::group_name(group) &&
+                    found != group.instance_stats().end())
+                    keep_own_use((*part.mutable_instance_stats())[held.id] = found->second, *one, alloc_id,
+                                 task);
             }
-        }
         if (part.instance_stats().empty()) continue;
         part.set_vendor(group.vendor());
         part.set_type(group.type());
         part.set_name(group.name());
+        part.set_device_class(group.device_class());
         out.push_back(std::move(part));
     }
     return out;

@@ -38,9 +38,12 @@ class DeviceManager {
     // health and locality. Of two plugins with the same group the first by name counts, and the log says so.
     void apply(model::Node& node) const;
 
-    // For one request of a task. A plugin that is just starting is waited for. Errors: NotFound, no plugin has this
-    // group; Unavailable; the plugin's own.
-    Result<sdk::DeviceReservation> reserve(const model::AllocatedDeviceResource& wanted) const;
+    // For one request of a task, of which `task` has only the names. A plugin that is just starting is waited
+    // for. Errors: NotFound, no plugin has this group; Unavailable; the plugin's own.
+    Result<sdk::DeviceReservation> reserve(const model::AllocatedDeviceResource& wanted,
+                                           const sdk::DeviceClaim& task = {}) const;
+
+    ReportedDevices reported() const { return ReportedDevices(sources_); }
 
     // Why a task cannot go on with these devices: their plugin calls one unhealthy, or its card was divided
     // anew. Empty when it can, and while nobody knows: the death of a plugin is no reason to end a task.
@@ -57,6 +60,10 @@ class DeviceManager {
         const std::string& task) const;
 
  private:
+    Result<sdk::DeviceClaim> claim_for(const ReportedDevices::Entry& owner,
+                                       const model::AllocatedDeviceResource& wanted,
+                                       sdk::DeviceClaim task) const;
+
     const Sources sources_;
     const int64_t reserve_wait_ns_;
     DeviceClaims* claims_ = nullptr;

@@ -37,11 +37,11 @@ class FakeSource : public DeviceSource {
     bool may_prepare() const override { return false; }
     void prepare(const sdk::DeviceClaim&, Done<void> done) override { done(Error(Code::Unimplemented, "")); }
     void release(const sdk::DeviceClaim&, Done<void> done) override { done(Error(Code::Unimplemented, "")); }
-    void reserve(std::vector<std::string> ids, sdk::DeviceShare, Done<sdk::DeviceReservation> done) override {
+    void reserve(const sdk::DeviceClaim& claim, Done<sdk::DeviceReservation> done) override {
         if (down-- > 0) return done(Error(Code::Unavailable, "not running", Retry::Yes));
         if (!error.empty()) return done(Error(Code::Internal, error));
         sdk::DeviceReservation out;
-        out.env["IDS"] = ids.at(0);
+        out.env["IDS"] = claim.device_ids.at(0);
         done(out);
     }
     void set(std::vector<sdk::DeviceGroup> groups) {
@@ -135,6 +135,16 @@ TEST_F(DeviceManagerTest, ADeviceCanBeReservedAfterItsGroupIsRenamed) {
     auto allocated = given("old name", "0");
     allocated.add_cards("0000:03:00.0");
     EXPECT_TRUE(manager_.reserve(allocated));
+}
+
+TEST_F(DeviceManagerTest, ADeviceWithoutAnAddressIsFollowedThroughARename) {
+    b_->set({acme()});
+    auto allocated = given("old name", "1");
+    allocated.set_plugin("b");
+    EXPECT_EQ(manager_.trouble(allocated), "acme/gpu/old name[1]: too hot");
+    EXPECT_EQ(manager_.stats({&allocated}, "a1", "t").size(), 1U);
+    allocated.set_plugin("a");
+    EXPECT_EQ(manager_.trouble(allocated), "");
 }
 
 TEST_F(DeviceManagerTest, ClearingExplainsThatAPluginRecordsNoFaults) {

@@ -10,9 +10,9 @@ namespace {
 constexpr int kSamplesUntilOccupied = 3;  // a task's memory is not freed at once
 constexpr int64_t kDisplayMemoryMb = 1024;
 
-bool is_mostly_taken(const model::StatValue& memory) {
-    return memory.unit() == "MiB" && memory.int_denominator_val() > 0 &&
-           memory.int_numerator_val() > std::max(kDisplayMemoryMb, memory.int_denominator_val() / 2);
+bool is_mostly_taken(const model::DeviceUsage& usage) {
+    return usage.total_memory_mb() > 0 &&
+           usage.memory_mb() > std::max(kDisplayMemoryMb, usage.total_memory_mb() / 2);
 }
 
 }  // namespace
@@ -21,7 +21,7 @@ void GpuMonitor::add(const model::Allocation& alloc) {
     const std::lock_guard lock(mutex_);
     for (const auto& [name, task] : alloc.allocated_resources().tasks())
         for (const auto& given : task.devices())
-            if (given.type() == "gpu")
+            if (model::is_accelerator(given))
                 holdings_.push_back(std::make_shared<Holding>(Holding{alloc.id(), name, given}));
 }
 
@@ -37,31 +37,43 @@ std::vector<std::string> GpuMonitor::holders() const {
     return {ids.begin(), ids.end()};
 }
 
-bool GpuMonitor::is_held(const std::string& gpu) const {
-    return std::ranges::any_of(
-        holdings_, [&](const auto& one) { return std::ranges::count(one->given.device_ids(), gpu) > 0; });
+bool GpuMonitor::is_held(const model::DeviceList& listed, const model::DeviceIdentity& device) const {
+    for (const auto& one : holdings_)
+        for (int i = 0; i < one->given.device_ids_size(); ++i)
+            if (const auto held = model::identity_of(one->given, i);
+                listed.is_same(held, device) || listed.exclude_each_other(held, device))
+                return true;
+    return false;
 }
 
 std::vector<std::string> GpuMonitor::free_gpus(const model::Node& node) const {
+    const model::DeviceList listed(node);
     const std::lock_guard lock(mutex_);
     std::vector<std::string> ids;
     for (const auto& group : node.node_resources().devices())
         for (const auto& gpu : group.instances())
-            if (group.type() == "gpu" && gpu.healthy() && !is_held(gpu.id())) ids.push_back(gpu.id());
+            if (model::is_accelerator(group) && gpu.healthy() &&
+                !is_held(listed, model::identity_of(group, gpu)))
+                ids.push_back(gpu.id());
     return ids;
 }
 
 bool GpuMonitor::find_occupied() {
-    const auto groups = devices_.stats();
+    std::set<DeviceKey> mostly_taken;
+    for (const auto& group : devices_.stats())
+        for (const auto& [id, stats] : group.instance_stats())
+            if (model::is_accelerator(group) && is_mostly_taken(stats.usage()))
+                mostly_taken.emplace(model::group_name(group), id);
+    const auto reported = devices_.reported();
     const std::lock_guard lock(mutex_);
     auto earlier = std::exchange(taken_samples_, {});
-    std::set<std::string> occupied;
-    for (const auto& group : groups)
-        for (const auto& [id, stats] : group.instance_stats()) {
-            if (group.type() != "gpu" || !is_mostly_taken(stats.summary()) || is_held(id)) continue;
-            taken_samples_[id] = std::min(earlier[id] + 1, kSamplesUntilOccupied);
-            if (taken_samples_[id] == kSamplesUntilOccupied) occupied.insert(id);
-        }
+    std::set<DeviceKey> occupied;
+    for (const auto& device : reported.list().all()) {
+        const DeviceKey key(device.group, device.id);
+        if (!mostly_taken.contains(key) || is_held(reported.list(), device)) continue;
+        taken_samples_[key] = std::min(earlier[key] + 1, kSamplesUntilOccupied);
+        if (taken_samples_[key] == kSamplesUntilOccupied) occupied.insert(key);
+    }
     return std::exchange(occupied_, occupied) != occupied;
 }
 
@@ -69,7 +81,7 @@ void GpuMonitor::apply(model::Node& node) const {
     const std::lock_guard lock(mutex_);
     for (auto& group : *node.mutable_node_resources()->mutable_devices())
         for (auto& gpu : *group.mutable_instances()) {
-            if (group.type() != "gpu" || !gpu.healthy() || !occupied_.contains(gpu.id())) continue;
+            if (!gpu.healthy() || !occupied_.contains({model::group_name(group), gpu.id()})) continue;
             gpu.set_healthy(false);
             gpu.set_health_description(
                 "no task has it, but most of its memory is in use; end the process that holds it");
@@ -85,9 +97,9 @@ std::vector<sdk::TaskEvent> GpuMonitor::find_overuse() {
     for (const auto& one : shares)
         for (const auto& group : devices_.stats({&one->given}, one->alloc_id, one->task))
             for (const auto& [id, stats] : group.instance_stats()) {
-                const int64_t used = stats.summary().int_numerator_val(), share = one->given.memory_mb();
-                // Without figures for processes, the summary describes the whole GPU.
-                if (stats.summary().int_denominator_val() != share || used <= share) continue;
+                const int64_t used = stats.usage().memory_mb(), share = one->given.memory_mb();
+                // Without figures for processes, the usage is that of the whole device.
+                if (stats.usage().total_memory_mb() != share || used <= share) continue;
                 events.push_back({"",
                                   one->alloc_id,
                                   one->task,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Knows which allocations hold the node's GPUs, and compares that with the use of their memory. Thread-safe.
+// Knows which allocations hold the node's accelerators, and compares that with the use of their memory.
+// Thread-safe.
 #pragma once
 #include <mutex>
 #include <set>
@@ -31,13 +32,15 @@ class GpuMonitor {
         model::AllocatedDeviceResource given;
         bool warned = false;
     };
-    bool is_held(const std::string& gpu) const;  // needs the mutex
+    // Also true if a task holds the device's parent or one of its parts. Needs the mutex.
+    bool is_held(const model::DeviceList& listed, const model::DeviceIdentity& device) const;
 
     const DeviceManager& devices_;
     mutable std::mutex mutex_;
     std::vector<std::shared_ptr<Holding>> holdings_;
-    std::map<std::string, int> taken_samples_;  // consecutive ones, by GPU
-    std::set<std::string> occupied_;
+    using DeviceKey = std::pair<std::string, std::string>;  // group name and ID
+    std::map<DeviceKey, int> taken_samples_;                // consecutive ones
+    std::set<DeviceKey> occupied_;
 };
 
 }  // namespace drover::agent

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
+#include "model/device_model.h"
 #include "model/node_faults.h"
 
 namespace drover::agent {
@@ -92,7 +93,7 @@ void NodeCheck::apply(model::Node& node) {
     if (!failure_.empty()) (*node.mutable_attributes())[model::kNodeCheckFailure] = failure_;
     for (auto& group : *node.mutable_node_resources()->mutable_devices())
         for (auto& gpu : *group.mutable_instances()) {
-            if (group.type() != "gpu") break;
+            if (!model::is_accelerator(group)) break;
             if (!gpu.healthy()) {
                 unchecked_.insert(gpu.id());
                 due_.erase(gpu.id());

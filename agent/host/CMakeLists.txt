@@ -31,6 +31,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL SUBS agent_launch DEPS base prot
     config_decode.cpp
     config_schema.cpp
     config_template.cpp
+    device.cpp
     device_client.cpp
     device_inventory.cpp
     dial.cpp

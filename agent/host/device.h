@@ -12,7 +12,16 @@
 #include "agent/host/driver.h"
 #include "drover/device.h"
 
+namespace drover::model {
+struct DeviceIdentity;
+}  // namespace drover::model
+
 namespace drover::agent {
+
+std::string device_class_name(const sdk::DeviceGroup& group);  // as in a node's device groups
+bool is_accelerator_group(const sdk::DeviceGroup& group);
+model::DeviceIdentity device_identity(const std::string& plugin, const sdk::DeviceGroup& group,
+                                      const sdk::Device& device);
 
 // In both stages, the devices are unhealthy. The stage survives restarts and reboots.
 enum class Maintenance : uint8_t {
@@ -31,19 +40,22 @@ class DeviceSource {
     virtual std::vector<sdk::DeviceGroup> groups() const = 0;
     // As the plugin said it last, whatever has become of the plugin since.
     virtual std::vector<sdk::DeviceGroup> reported() const { return groups(); }
-    // The newest figures of those devices; a group is absent until the plugin has sent some.
+    // The newest figures of those devices; a group is absent until the plugin has sent some, and while they
+    // are stale.
     virtual std::vector<sdk::DeviceGroupStats> stats() const = 0;
+    // Returns when the running plugin last sent statistics, in Unix ns, if they are stale. Otherwise returns
+    // 0.
+    virtual int64_t stats_stale_since() const { return 0; }
     // What a task needs to use exactly these devices. Errors: the plugin's own; Unavailable (Retry::Yes) when
     // it is not running now.
-    virtual void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
-                         Done<sdk::DeviceReservation> done) = 0;
+    virtual void reserve(const sdk::DeviceClaim& claim, Done<sdk::DeviceReservation> done) = 0;
     // Asks the plugin to forget a recorded fault. Unimplemented if it records none.
     virtual void clear_fault(const std::string& device_id, Done<void> done) = 0;
 
     virtual Maintenance maintenance() const { return Maintenance::None; }
     // Blocks until the stage is on disk.
     virtual Status set_maintenance(Maintenance) { return Error(Code::Unimplemented, "not a plugin"); }
-    bool has_gpus() const { return std::ranges::count(groups(), "gpu", &sdk::DeviceGroup::type) > 0; }
+    bool has_accelerators() const { return std::ranges::any_of(groups(), is_accelerator_group); }
 
     virtual bool is_running() const = 0;
     // Returns false once the plugin's current process has answered prepare() with Unimplemented.

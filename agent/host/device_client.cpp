@@ -13,10 +13,11 @@
 namespace drover::agent {
 
 DeviceClient::DeviceClient(std::string name, std::string inventory_file, boost::asio::io_context& io,
-                           std::function<void()> changed)
+                           std::function<void()> changed, int64_t stats_age_max_ns)
     : name_(std::move(name)),
       io_(io),
       changed_(std::move(changed)),
+      stats_age_max_ns_(stats_age_max_ns),
       maintenance_file_(inventory_file + ".maintenance"),
       inventory_(std::move(inventory_file)),
       groups_(inventory_.unconfirmed()) {
@@ -37,6 +38,7 @@ void DeviceClient::attach(std::shared_ptr<PluginRpc> rpc) {
     const std::scoped_lock lock(inventory_mutex_, mutex_);
     inventory_.begin_reports();
     live_ = std::move(rpc);
+    if (are_stats_stale()) stats_.clear();
     may_prepare_ = std::make_shared<std::atomic<bool>>(true);
 }
 
@@ -71,6 +73,8 @@ bool DeviceClient::forget_missing(const std::string& device_id) {
 
 void DeviceClient::add_stats(std::vector<sdk::DeviceGroupStats> stats) {
     std::lock_guard lock(mutex_);
+    if (are_stats_stale()) stats_.clear();
+    stats_received_ns_ = mono_now();
     for (auto& group : stats) {
         const bool known = std::any_of(groups_.begin(), groups_.end(), [&](const auto& g) {
             return g.vendor == group.vendor && g.type == group.type && g.name == group.name;
@@ -119,8 +123,18 @@ std::vector<sdk::DeviceGroup> DeviceClient::reported() const {
 std::vector<sdk::DeviceGroupStats> DeviceClient::stats() const {
     std::lock_guard lock(mutex_);
     std::vector<sdk::DeviceGroupStats> out;
+    if (are_stats_stale()) return out;
     for (const auto& [key, group] : stats_) out.push_back(group);
     return out;
+}
+
+bool DeviceClient::are_stats_stale() const {
+    return !stats_.empty() && mono_now() - stats_received_ns_ > stats_age_max_ns_;
+}
+
+int64_t DeviceClient::stats_stale_since() const {
+    const std::lock_guard lock(mutex_);
+    return live_ && are_stats_stale() ? unix_now() - (mono_now() - stats_received_ns_) : 0;
 }
 
 template <class Callback>
@@ -132,9 +146,8 @@ std::shared_ptr<PluginRpc> DeviceClient::connection(Callback& done) {
     return nullptr;
 }
 
-void DeviceClient::reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
-                           Done<sdk::DeviceReservation> done) {
-    if (const auto rpc = connection(done)) rpc->device_reserve(device_ids, share, std::move(done));
+void DeviceClient::reserve(const sdk::DeviceClaim& claim, Done<sdk::DeviceReservation> done) {
+    if (const auto rpc = connection(done)) rpc->device_reserve(claim, std::move(done));
 }
 
 void DeviceClient::clear_fault(const std::string& device_id, Done<void> done) {

@@ -23,7 +23,7 @@ class DeviceClient : public DeviceSource {
  public:
     // `changed` is called when groups() has.
     DeviceClient(std::string name, std::string inventory_file, boost::asio::io_context& io,
-                 std::function<void()> changed);
+                 std::function<void()> changed, int64_t stats_age_max_ns = HostLimits().device_stats_age_ns);
 
     // --- for the supervisor
     void attach(std::shared_ptr<PluginRpc> rpc);
@@ -41,8 +41,8 @@ class DeviceClient : public DeviceSource {
     std::vector<sdk::DeviceGroup> groups() const override;
     std::vector<sdk::DeviceGroup> reported() const override;
     std::vector<sdk::DeviceGroupStats> stats() const override;
-    void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
-                 Done<sdk::DeviceReservation> done) override;
+    int64_t stats_stale_since() const override;
+    void reserve(const sdk::DeviceClaim& claim, Done<sdk::DeviceReservation> done) override;
     void clear_fault(const std::string& device_id, Done<void> done) override;
     Maintenance maintenance() const override { return maintenance_; }
     Status set_maintenance(Maintenance stage) override;
@@ -55,6 +55,7 @@ class DeviceClient : public DeviceSource {
     using GroupKey = std::tuple<std::string, std::string, std::string>;
 
     bool forget_missing(const std::string& device_id);
+    bool are_stats_stale() const;  // needs the mutex
     // Returns the connection. If the plugin is not running, fails `done` and returns null.
     template <class Callback>
     std::shared_ptr<PluginRpc> connection(Callback& done);
@@ -62,6 +63,7 @@ class DeviceClient : public DeviceSource {
     const std::string name_;
     boost::asio::io_context& io_;
     const std::function<void()> changed_;
+    const int64_t stats_age_max_ns_;
 
     const std::string maintenance_file_;
     std::atomic<Maintenance> maintenance_ = Maintenance::None;
@@ -74,6 +76,7 @@ class DeviceClient : public DeviceSource {
     std::shared_ptr<std::atomic<bool>> may_prepare_ = std::make_shared<std::atomic<bool>>(true);
     std::vector<sdk::DeviceGroup> groups_, reported_;
     std::map<GroupKey, sdk::DeviceGroupStats> stats_;
+    int64_t stats_received_ns_ = 0;  // monotonic
 };
 
 }  // namespace drover::agent

@@ -4,8 +4,10 @@
 
 #include <algorithm>
 
+#include "agent/host/device.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "model/device_model.h"
 #include "plugin-sdk/wire/device_wire.h"
 
 namespace drover::agent {
@@ -16,17 +18,30 @@ constexpr const char* kDeviceMissing =
     "the device is no longer present; if it was removed on purpose, run `drover node device clear`";
 constexpr size_t kMissingDevicesMax = 1024;
 
-// Also finds a device whose group was renamed, and with `or_its_card`, a GPU that was repartitioned.
+// Also finds a device whose group was renamed.
 bool lists_device(const DeviceInventory::Groups& groups, const sdk::DeviceGroup& own,
-                  const sdk::Device& device, bool or_its_card) {
+                  const sdk::Device& device) {
     for (const auto& group : groups) {
-        if (group.vendor != own.vendor || group.type != own.type) continue;
+        // Without a class, one ID may name different devices in two groups.
+        const bool ids_are_unique = group.device_class != sdk::DeviceClass::Unspecified;
+        const bool is_same_kind = group.vendor == own.vendor && group.type == own.type;
         for (const auto& other : group.devices) {
-            const bool same_card = other.pci_bus_id == device.pci_bus_id;
-            if (other.id == device.id && (same_card || group.name == own.name)) return true;
-            if (or_its_card && same_card && !device.pci_bus_id.empty()) return true;
+            const bool is_in_place = group.name == own.name || other.pci_bus_id == device.pci_bus_id;
+            if (other.id == device.id && (ids_are_unique || (is_same_kind && is_in_place))) return true;
         }
     }
+    return false;
+}
+
+// Returns true if the device's card is still there, with other parts. Without a class, devices that are no
+// accelerators often share an address only because they hang on one controller.
+bool is_repartitioned(const DeviceInventory::Groups& groups, const sdk::DeviceGroup& own,
+                      const sdk::Device& device) {
+    if (own.device_class == sdk::DeviceClass::Unspecified && !is_accelerator_group(own)) return false;
+    const auto missing = device_identity("", own, device);
+    for (const auto& group : groups)
+        for (const auto& other : group.devices)
+            if (model::is_same_card(device_identity("", group, other), missing)) return true;
     return false;
 }
 
@@ -94,12 +109,12 @@ DeviceInventory::Groups DeviceInventory::complete(const Groups& found, const std
     for (const auto& group : found)
         for (auto device : group.devices) {
             // An entry that never worked and has no address may be a placeholder with a made-up ID.
-            if (!device.healthy && device.pci_bus_id.empty() &&
-                !lists_device(expected_, group, device, false))
+            if (!device.healthy && device.pci_bus_id.empty() && !lists_device(expected_, group, device))
                 continue;
             seen.insert(device.id);
             device.healthy = true;  // in the inventory, this means present
             device.draining = device.evacuate = false;
+            device.state = sdk::DeviceState::Ready;
             device.health_description.clear();
             add_to_group(expected, group, std::move(device));
         }
@@ -107,10 +122,12 @@ DeviceInventory::Groups DeviceInventory::complete(const Groups& found, const std
     Placeholders placeholders(found);
     for (const auto& group : expected_)
         for (auto device : group.devices) {
-            if (lists_device(found, group, device, group.type == "gpu") || ++missing > kMissingDevicesMax)
+            if (lists_device(found, group, device) || is_repartitioned(found, group, device) ||
+                ++missing > kMissingDevicesMax)
                 continue;
             device.healthy = false;
             device.health_description = kDeviceMissing;
+            device.state = sdk::DeviceState::Absent;
             add_to_group(expected, group, device);
             device.draining = !seen_.contains(device.id);
             if (!device.draining) seen.insert(device.id);

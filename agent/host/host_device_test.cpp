@@ -3,7 +3,10 @@
 // through their death, hang, upgrade and refusal. A task holds nothing of such a plugin.
 #include <filesystem>
 
+#include "agent/host/device_client.h"
+#include "agent/host/plugin_status.h"
 #include "agent/testing/host_fixture.h"
+#include "proto/model/agent_report.pb.h"
 
 namespace drover::agent {
 namespace {
@@ -52,7 +55,7 @@ class DeviceTest : public HostTest {
     }
     Result<sdk::DeviceReservation> reserve(std::vector<std::string> ids) {
         Answer<sdk::DeviceReservation> answer;
-        host_->devices().at(0)->reserve(std::move(ids), {}, answer.done());
+        host_->devices().at(0)->reserve({"", "", "", "", std::move(ids)}, answer.done());
         return answer.get();
     }
 
@@ -144,6 +147,26 @@ TEST_F(DeviceTest, OneWithoutDevicesIsShutDownUntilAskedAgain) {
     ASSERT_TRUE(reaches(PluginState::Healthy));
 }
 
+TEST_F(DeviceTest, OneWithoutDevicesIsAskedAgainLater) {
+    auto limits = quick();
+    limits.no_devices_retry_ns = 10 * kMillisecond;
+    start_devices({}, limits, true);
+    EXPECT_TRUE(eventually([&] { return only().launches >= 3; })) << host_->plugin_status_json();
+    EXPECT_EQ(only().failures, 0U);
+}
+
+TEST_F(DeviceTest, OldStatisticsAreDropped) {
+    boost::asio::io_context io;
+    DeviceClient client(
+        "mock", dir_ + "/inventory", io, [] {}, 200 * kMillisecond);
+    client.set_groups({{"mock", "gpu", "a", {}, {}}});
+    EXPECT_TRUE(eventually([&] {
+        client.add_stats({{"mock", "gpu", "a", {}}});
+        return !client.stats().empty();
+    }));
+    EXPECT_TRUE(eventually([&] { return client.stats().empty(); }));
+}
+
 TEST_F(DeviceTest, AFingerprintThatFailsIsTriedAgain) {
     start_devices({{"fingerprint_error", "bus error"}});
     Answer<void> settled;  // nobody waits for it
@@ -154,6 +177,12 @@ TEST_F(DeviceTest, AFingerprintThatFailsIsTriedAgain) {
         return only().launches >= 3 && only().reason.find("bus error") != std::string::npos;
     })) << host_->plugin_status_json();
     EXPECT_TRUE(groups().empty());
+    EXPECT_TRUE(eventually([&] {
+        model::NodeReport report;
+        report_plugin_problems(host_->plugins(), host_->devices(), report);
+        return report.plugin_problems_size() == 1 &&
+               report.plugin_problems(0).error().find("bus error") != std::string::npos;
+    }));
 }
 
 TEST_F(DeviceTest, DeathAndSilenceAtEachCallHurtNobody) {

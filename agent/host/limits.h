@@ -30,6 +30,11 @@ struct HostLimits {
     int64_t fingerprint_retry_min_ns =
         1 * kSecond;  // a fingerprint stream that ends is opened again after this, doubling
     int64_t fingerprint_retry_max_ns = 2 * kMinute;
+    // A device plugin that found none is launched again: soon while devices are expected, and otherwise
+    // seldom.
+    int64_t missing_devices_retry_ns = 2 * kSecond;  // grows with the time without them, up to the next
+    int64_t no_devices_retry_ns = 5 * kMinute;
+    int64_t device_stats_age_ns = 30 * kSecond;  // older statistics are not shown
 };
 
 constexpr int64_t kDeviceClaimCallNs = 10 * kMinute;  // Prepare and Release

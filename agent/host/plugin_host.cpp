@@ -286,10 +286,13 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         auto& slot = devices_[name];
         if (!slot) {
             const auto inventory = join_path(options_.state_dir, "devices-" + hash_text(name));
-            slot = std::make_shared<DeviceClient>(name, inventory, io_, [weak = weak_from_this()] {
-                if (auto self = weak.lock())
-                    run_on(self->notify_, [news = self->device_news_] { news->tell(0); });
-            });
+            slot = std::make_shared<DeviceClient>(
+                name, inventory, io_,
+                [weak = weak_from_this()] {
+                    if (auto self = weak.lock())
+                        run_on(self->notify_, [news = self->device_news_] { news->tell(0); });
+                },
+                options_.limits.device_stats_age_ns);
         }
         return slot;
     }

@@ -91,6 +91,10 @@ struct PluginStatus {
     uint64_t launches = 0;  // by this host
     bool bundled = false;
     bool reattached = false;  // the process is older than this host
+    // The failures since it last ran well, and the time of the first in Unix ns. Yielding to another plugin
+    // is none.
+    uint64_t failures = 0;
+    int64_t failing_since = 0;
 };
 
 class PluginHost {

@@ -96,8 +96,7 @@ class PluginRpc {
     // --- device plugins
     std::unique_ptr<OpenCall> device_fingerprint(std::function<void(std::vector<sdk::DeviceGroup>)> message,
                                                  Done<void> ended);
-    void device_reserve(const std::vector<std::string>& ids, const sdk::DeviceShare& share,
-                        Done<sdk::DeviceReservation> done);
+    void device_reserve(const sdk::DeviceClaim& claim, Done<sdk::DeviceReservation> done);
     void device_clear_fault(const std::string& id, Done<void> done);
     void device_prepare(const sdk::DeviceClaim& claim, Done<void> done);
     void device_release(const sdk::DeviceClaim& claim, Done<void> done);

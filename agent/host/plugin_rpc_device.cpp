@@ -30,11 +30,10 @@ std::unique_ptr<OpenCall> PluginRpc::device_fingerprint(
         std::move(ended));
 }
 
-void PluginRpc::device_reserve(const std::vector<std::string>& ids, const sdk::DeviceShare& share,
-                               Done<sdk::DeviceReservation> done) {
+void PluginRpc::device_reserve(const sdk::DeviceClaim& claim, Done<sdk::DeviceReservation> done) {
     done = impl_->with_crash(std::move(done));
     devicepb::ReserveRequest request;
-    wire::to_proto(ids, share, &request);
+    wire::to_proto(claim, &request);
     impl_->unary<devicepb::ReserveResponse>("Reserve", impl_->limits.call_ns, std::move(request),
                                             [done = std::move(done)](Result<devicepb::ReserveResponse> r) {
                                                 if (!r) return done(std::move(r).error());

@@ -2,9 +2,11 @@
 // What is shown of plugins and drivers; see plugin_host.h.
 #include "agent/host/plugin_status.h"
 
+#include "agent/host/device.h"
 #include "base/json.h"
 #include "base/strings.h"
 #include "model/plugin_versions.h"
+#include "proto/model/agent_report.pb.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::agent {
@@ -103,6 +105,30 @@ void PluginHost::apply(const DriverStatus& status, model::Node& node) {
         (*node.mutable_attributes())[key] = "1";
     else
         node.mutable_attributes()->erase(key);
+}
+
+void report_plugin_problems(const std::vector<PluginStatus>& plugins,
+                            const std::vector<std::shared_ptr<DeviceSource>>& devices,
+                            model::NodeReport& report) {
+    using Problem = model::NodeReport::PluginProblem;
+    constexpr uint64_t kFailuresUntilReported = 3;
+    constexpr size_t kReasonBytesMax = 512;
+    const auto add = [&](Problem::Kind kind, const std::string& plugin, int64_t since) -> Problem& {
+        auto& problem = *report.add_plugin_problems();
+        problem.set_kind(kind);
+        problem.set_plugin(valid_utf8(plugin));
+        problem.set_since(since);
+        return problem;
+    };
+    for (const auto& plugin : plugins) {
+        const uint64_t tolerated = plugin.state == PluginState::Failed ? 0 : kFailuresUntilReported - 1;
+        if (plugin.failures > tolerated && plugin.state != PluginState::Healthy)
+            add(Problem::PLUGIN_FAILING, plugin.name, plugin.failing_since)
+                .set_error(valid_utf8(plugin.reason.substr(0, kReasonBytesMax)));
+    }
+    for (const auto& source : devices)
+        if (const int64_t since = source->stats_stale_since())
+            add(Problem::STATISTICS_STALE, source->name(), since);
 }
 
 void apply_plugin_versions(const PluginVersions& versions, model::Node& node) {

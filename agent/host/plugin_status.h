@@ -7,6 +7,10 @@
 
 #include "agent/host/plugin_host.h"
 
+namespace drover::model {
+class NodeReport;
+}  // namespace drover::model
+
 namespace drover::agent {
 
 // {"Plugins": [...], "Drivers": {...}}
@@ -16,6 +20,11 @@ std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<
 Status check_driver_enabled(const PluginHostOptions& options, const std::string& name);
 // Returns true if a plugin's failure reason is such an error.
 bool is_disabled_driver(std::string_view reason);
+
+// Reports the plugins that keep failing, and those whose statistics are stale.
+void report_plugin_problems(const std::vector<PluginStatus>& plugins,
+                            const std::vector<std::shared_ptr<DeviceSource>>& devices,
+                            model::NodeReport& report);
 
 using PluginVersions = std::map<std::string, std::map<std::string, std::string>>;  // by type and name
 // Replaces the node's plugin version attributes.

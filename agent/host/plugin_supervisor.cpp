@@ -91,7 +91,8 @@ void PluginSupervisor::healthy() {
     unhealthy_timer_.cancel();
     shown_unhealthy_ = false;
     set_state(PluginState::Healthy, "");
-    log::info(kDriverLog, "plugin is up", {{"plugin", key_}, {"pid", record_.pid}});
+    log::write(no_devices_since_ns_ == 0 ? log::Level::Info : log::Level::Debug, kDriverLog, "plugin is up",
+               {{"plugin", key_}, {"pid", record_.pid}});
     schedule_health_check();
     answer_replacement({});
 }
@@ -141,7 +142,7 @@ void PluginSupervisor::check_health() {
     rpc_->plugin_info(limits_.health_deadline_ns, bound([this](const Result<sdk::PluginInfo>& info) {
                           if (!info)
                               return lost(fmt::format("health check failed: {}", info.error().message()));
-                          if (mono_now() - healthy_since_ns_ > limits_.backoff_reset_ns) backoff_.reset();
+                          if (mono_now() - healthy_since_ns_ > limits_.backoff_reset_ns) forget_failures();
                           schedule_health_check();
                       }));
 }
@@ -207,6 +208,12 @@ void PluginSupervisor::report_crash() {
     }
 }
 
+void PluginSupervisor::forget_failures() {
+    backoff_.reset();
+    const std::lock_guard lock(status_mutex_);
+    status_.failures = 0;
+}
+
 // Anything that makes this instance useless: it exited, hangs, or was refused. Ends in a relaunch or in
 // Failed.
 void PluginSupervisor::lost(std::string reason, Retry retry) {
@@ -222,6 +229,11 @@ void PluginSupervisor::lost(std::string reason, Retry retry) {
     if (process_) kill_process(was_healthy);  // reaped by its own watch, which lives on
     forget_process();
     const bool final = retry == Retry::No || spec_.file.empty();
+    if (std::exchange(yields_, false) || spec_.file.empty()) {
+        forget_failures();
+    } else if (const std::lock_guard lock(status_mutex_); status_.failures++ == 0) {
+        status_.failing_since = unix_now();
+    }
     if (is_disabled_driver(reason))
         log::info(kDriverLog, "plugin is disabled", {{"plugin", key_}, {"reason", reason}});
     else
@@ -310,7 +322,8 @@ void PluginSupervisor::replace_now(Spec spec, Done<void> done) {
     answer_replacement(make_error(Code::Aborted, "superseded by a later replacement"));
     spec_ = std::move(spec);
     replaced_ = std::move(done);
-    backoff_.reset();
+    forget_failures();
+    no_devices_since_ns_ = 0;
     attempt_timer_.cancel();
     fingerprint_timer_.cancel();
     events_timer_.cancel();
@@ -396,6 +409,7 @@ void PluginSupervisor::retire(std::string reason) {
         self->unhealthy_timer_.cancel();
         self->shut_down([self, reason] {
             self->disown();
+            self->yields_ = true;
             self->lost(reason, Retry::No);
         });
     });
@@ -411,7 +425,7 @@ void PluginSupervisor::stop(StopKind kind, std::function<void()> done) {
         // A process that is still being launched is of no use to the next agent.
         const bool usable = self->healthy_since_ns_ != 0 || self->status().reattached;
         // An open handle of the GPU driver prevents a reset or an upgrade.
-        const bool holds_gpus = self->devices_ && self->devices_->has_gpus();
+        const bool holds_gpus = self->devices_ && self->devices_->has_accelerators();
         if (kind != StopKind::Orderly || (self->process_ && !usable) || holds_gpus)
             return self->shut_down([self, kind] { self->finish_stop(kind); });
         ++self->attempt_;

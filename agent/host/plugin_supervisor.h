@@ -144,7 +144,8 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     void open_device_fingerprint();
     void take_devices(std::vector<sdk::DeviceGroup> groups);
     void open_device_stats();
-    void no_devices(const std::string& why);
+    void no_devices(const std::string& why, Retry retry);
+    int64_t no_devices_delay_ns();
 
     // --- plugin_supervisor.cpp: from a configured plugin to its end
     void healthy();
@@ -156,6 +157,7 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     // Calls lost(). If the connection broke, first waits for the exit, which tells the cause.
     void launch_call_failed(const Error& error, std::string_view call = {}, Retry retry = Retry::Yes);
     void report_crash();
+    void forget_failures();
     void replace_now(Spec spec, Done<void> done);
     void answer_replacement(Status status);
     void set_unhealthy(const std::string& description);
@@ -216,6 +218,8 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     std::function<void()> stop_done_;
     Done<void> replaced_;           // whoever asked for the replacement under way
     int64_t healthy_since_ns_ = 0;  // mono; 0: not healthy
+    int64_t no_devices_since_ns_ = 0;  // mono; 0 unless its last answer was that it has none
+    bool yields_ = false;              // its next loss is only that its name is taken or blocked
     bool shown_unhealthy_ = false;  // its driver or devices are, because of this plugin
     Backoff backoff_, fingerprint_backoff_, events_backoff_;
     std::minstd_rand random_;

@@ -26,8 +26,10 @@ std::string device_config_id(const PluginSupervisor::Spec& spec) {
 }  // namespace
 
 void PluginSupervisor::devices_ready() {
-    if (devices_->maintenance() == Maintenance::Released) return no_devices("released for maintenance");
-    devices_->attach(rpc_);
+    if (devices_->maintenance() == Maintenance::Released)
+        return no_devices("released for maintenance", Retry::No);
+    // A plugin that had no devices gets no calls until it has found some, since they would fail their tasks.
+    if (no_devices_since_ns_ == 0) devices_->attach(rpc_);
     open_device_fingerprint();
     healthy();
 }
@@ -36,10 +38,10 @@ void PluginSupervisor::open_device_fingerprint() {
     fingerprint_ = rpc_->device_fingerprint(
         bound([this](std::vector<sdk::DeviceGroup> groups) { take_devices(std::move(groups)); }),
         bound([this](const Status& ended) {
-            if (ended) return no_devices("the plugin reported none");
+            if (ended) return no_devices("the plugin reported none", Retry::Yes);
             const std::string& error = ended.error().message();
-            if (ended.error().code() == Code::NotFound || error.find(kDisabled) != error.npos)
-                return no_devices(error);
+            if (error.find(kDisabled) != error.npos) return no_devices(error, Retry::No);
+            if (ended.error().code() == Code::NotFound) return no_devices(error, Retry::Yes);
             // Of a dead plugin its exit tells the better reason, or the health check that this has hastened. One that
             // lives may not tell all of its devices a second time.
             if (plugin_lost(ended.error())) return;
@@ -54,6 +56,7 @@ void PluginSupervisor::take_devices(std::vector<sdk::DeviceGroup> groups) {
         devices_->set_groups({});
         return lost(fmt::format("bad fingerprint: {}", sound.error().message()), Retry::No);
     }
+    if (std::exchange(no_devices_since_ns_, 0) != 0) devices_->attach(rpc_);
     devices_->report(&groups, device_config_id(spec_));
     if (!device_stats_) open_device_stats();
     if (!std::exchange(settled_, true)) host_.settled(*this);
@@ -72,17 +75,30 @@ void PluginSupervisor::open_device_stats() {
         }));
 }
 
-// The plugin has nothing to look after on this machine: it is not asked again, and need not run.
-void PluginSupervisor::no_devices(const std::string& why) {
+// Waits a quarter of the time that has passed, so a kernel driver that loads late is noticed soon after.
+int64_t PluginSupervisor::no_devices_delay_ns() {
+    if (devices_->reported().empty()) return limits_.no_devices_retry_ns;
+    return std::min(limits_.no_devices_retry_ns,
+                    std::max(limits_.missing_devices_retry_ns, (mono_now() - no_devices_since_ns_) / 4));
+}
+
+// The plugin need not run until it is asked again. Its vendor's driver may be loaded or installed later.
+void PluginSupervisor::no_devices(const std::string& why, Retry retry) {
     devices_->report(nullptr, device_config_id(spec_));
-    log::info(kDeviceLog, "shutting down a device plugin that has no devices",
-              {{"plugin", key_}, {"reason", why}});
+    if (no_devices_since_ns_ == 0) {
+        no_devices_since_ns_ = mono_now();
+        log::info(kDeviceLog, "shutting down a device plugin that has no devices",
+                  {{"plugin", key_}, {"reason", why}});
+    }
     attempt_timer_.cancel();
     unhealthy_timer_.cancel();
-    shut_down([this, why] {
+    forget_failures();
+    shut_down([this, why, retry] {
+        healthy_since_ns_ = 0;
         set_state(PluginState::Stopped, "no devices: " + why);
         if (!std::exchange(settled_, true)) host_.settled(*this);
         answer_replacement({});
+        if (retry == Retry::Yes) after(attempt_timer_, no_devices_delay_ns(), [this] { launch(); });
     });
 }
 

@@ -328,13 +328,15 @@ Status PluginSupervisor::accept_info(const sdk::PluginInfo& info) {
     record_.name = info.name;
     record_.type = driver ? "driver" : "device";
     record_.api_version = version;
-    if (!driver) {
+    yields_ = true;  // if a claim fails
+    if (driver) {
+        DROVER_TRY(client_, host_.claim_driver(*this, info.name, info.version));
+        devices_.reset();
+    } else {
         DROVER_TRY(devices_, host_.claim_devices(*this, info.name, info.version));
         client_.reset();
-        return {};
     }
-    DROVER_TRY(client_, host_.claim_driver(*this, info.name, info.version));
-    devices_.reset();
+    yields_ = false;
     return {};
 }
 

@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "agent/devices/gpu_statistic.h"
+#include "model/device_model.h"
 #include "proto/model/node.pb.h"
 
 namespace drover::agent {
@@ -26,15 +26,18 @@ model::NodeReport UsageReporter::sample(const std::vector<model::DeviceGroupStat
     }
     std::map<std::string, int64_t> still_idle;
     for (const auto& group : devices) {
-        if (group.type() != "gpu") continue;
+        if (!model::is_accelerator(group)) continue;
         for (const auto& [id, device] : group.instance_stats()) {
             auto& gpu = *report.add_gpus();
             gpu.set_id(id);
-            if (const auto memory = gpu_statistic(device, kGpuMemoryStatistic)) gpu.set_memory_mb(*memory);
-            if (const auto percent = gpu_statistic(device, kGpuPercentStatistic)) gpu.set_percent(*percent);
+            gpu.set_group(model::group_name(group));
+            const auto usage = model::usage_of(device);
+            if (usage.has_memory_mb()) gpu.set_memory_mb(usage.memory_mb());
+            if (usage.has_percent()) gpu.set_percent(usage.percent());
             if (!gpu.has_percent() || gpu.percent() >= kGpuBusyPercentMin) continue;
-            still_idle[id] = idle_since_.try_emplace(id, mono_ns).first->second;
-            gpu.set_idle_ns(mono_ns - still_idle[id]);
+            const auto key = gpu.group() + "/" + id;
+            still_idle[key] = idle_since_.try_emplace(key, mono_ns).first->second;
+            gpu.set_idle_ns(mono_ns - still_idle[key]);
         }
     }
     idle_since_ = std::move(still_idle);

@@ -95,6 +95,7 @@ void AmdDevice::make_partitions(std::vector<Card>& nodes) {
         node.is_partition = true;
         if (!whole.device.healthy) node.device = whole.device;
         node.device.id = fmt::format("{}-p{}", whole.device.id, node.render_minor - whole.render_minor);
+        node.device.parent = whole.device.id;
         node.device.pci_bus_id = whole.device.pci_bus_id;
         node.name = fmt::format("{} {}CU", whole.name, node.compute_units);
         node.dir = whole.dir;
@@ -141,6 +142,8 @@ Result<std::vector<sdk::DeviceGroup>> AmdDevice::fingerprint() {
         auto& memory_mb = smallest_mb.try_emplace(card.group, card.memory_mb).first->second;
         memory_mb = std::min(memory_mb, card.memory_mb);
         group.sharing.memory_mb = config_.share_memory ? memory_mb : 0;
+        group.device_class = sdk::DeviceClass::Accelerator;
+        group.last_resort = is_integrated(card.architecture);
         group.attributes["architecture"] = {card.architecture, ""};
         if (card.is_partition || is_integrated(card.architecture))
             group.attributes["kind"] = {std::string(card.is_partition ? "partition" : "integrated"), ""};
@@ -186,8 +189,15 @@ Result<std::vector<sdk::DeviceGroupStats>> AmdDevice::stats() {
                 out.stats.values[name] = {*value / per, {}, unit, ""};
         };
         if (!card.is_partition) {
-            add("Memory state", "mem_info_vram_used", 1 << 20, "MiB");
-            add("GPU utilization", "gpu_busy_percent", 1, "%");
+            if (const auto bytes = sysfs::number(card.dir + "mem_info_vram_used")) {
+                out.memory_used_mb = *bytes >> 20;
+                out.memory_total_mb = card.memory_mb;
+                out.summary = {*out.memory_used_mb, static_cast<double>(card.memory_mb), "MiB", ""};
+                out.stats.values["Memory state"] = out.summary;
+            }
+            out.utilization_percent = sysfs::number(card.dir + "gpu_busy_percent");
+            if (out.utilization_percent)
+                out.stats.values["GPU utilization"] = {*out.utilization_percent, {}, "%", ""};
         }
         for (const auto& sensor : sysfs::names(card.dir + "hwmon")) {
             // Some cards, such as the MI300, have only the junction temperature and the current power.
@@ -195,10 +205,6 @@ Result<std::vector<sdk::DeviceGroupStats>> AmdDevice::stats() {
                 add("Temperature", fmt::format("hwmon/{}/{}", sensor, file), 1000, "C");
             for (const char* file : {"power1_average", "power1_input"})
                 add("Power usage", fmt::format("hwmon/{}/{}", sensor, file), 1'000'000, "W");
-        }
-        if (const auto memory = out.stats.values.find("Memory state"); memory != out.stats.values.end()) {
-            memory->second.denominator = static_cast<double>(card.memory_mb);
-            out.summary = memory->second;
         }
     }
     return amd_groups(std::move(groups));

@@ -82,6 +82,9 @@ sdk::DeviceStats figures(const Gpu& gpu, const GpuUsage& now) {
         out.stats.nested[sdk::kProcessStats].values[std::to_string(pid)].value = mib;
     if (auto memory = out.stats.values.find("Memory state"); memory != out.stats.values.end())
         out.summary = memory->second;
+    out.utilization_percent = now.gpu_percent;
+    out.memory_used_mb = now.memory_mib;
+    out.memory_total_mb = gpu.memory_mib;
     return out;
 }
 
@@ -209,6 +212,7 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
             smallest_mib[group.name] = memory_mib;
             group.attributes = attributes(gpu, seen.driver_version);
             group.sharing = sharing_of(gpu, now);
+            group.device_class = sdk::DeviceClass::Accelerator;
             if (has_replicas(gpu, now)) group.attributes.insert({"kind", {std::string("shared"), ""}});
         }
         auto health = entry.health();
@@ -221,7 +225,8 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
                                  .link_group = entry.link_group,
                                  .links = entry.links,
                                  .draining = !health.healthy() && health.severity != Severity::Fatal,
-                                 .evacuate = health.severity == Severity::Drain});
+                                 .evacuate = health.severity == Severity::Drain,
+                                 .parent = gpu.parent_uuid});
     }
     if (const auto domain = nvlink_domain(seen); !domain.empty())
         for (auto& group : groups) group.attributes["nvlink_domain"] = {domain, ""};

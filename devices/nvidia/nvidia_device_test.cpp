@@ -106,6 +106,8 @@ TEST_F(Nvidia, MigInstancesAreDevicesInPlaceOfTheirGpu) {
     ASSERT_EQ(groups->size(), 2u);
     EXPECT_EQ(groups->front().name, "H100 MIG 1g.10gb");
     EXPECT_EQ(groups->front().devices.front().id, "MIG-1");
+    EXPECT_EQ(groups->front().devices.front().parent, "GPU-a");
+    EXPECT_EQ(groups->front().device_class, sdk::DeviceClass::Accelerator);
     EXPECT_EQ(groups->front().attributes.at("memory"), (sdk::Attribute{int64_t{9856}, "MiB"}));
 }
 

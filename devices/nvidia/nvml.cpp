@@ -348,6 +348,7 @@ Result<std::vector<Gpu>> Nvml::Library::instances(Device device, const Gpu& whol
         if (rc == kNotFound || rc == kInvalidArgument) continue;  // nothing was made at this place
         if (rc != kSuccess) return error("MIG instance", rc);
         Gpu part = whole;
+        part.parent_uuid = whole.uuid;
         part.nvlinks.clear();  // instances cannot use them
         part.uncorrected_errors =
             0;  // the driver keeps an error to its instance, and tells which by an event

@@ -51,6 +51,7 @@ struct Gpu {
     std::optional<Recovery> recovery = {};
     int64_t uncorrected_errors = 0;  // of its memory, since the driver was loaded or the GPU reset
     bool lacks_instances = false;    // although MIG mode is on
+    std::string parent_uuid = {};    // of a MIG instance
     friend bool operator==(const Gpu&, const Gpu&) = default;
 };
 

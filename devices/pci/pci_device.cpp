@@ -61,6 +61,7 @@ Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
         const auto name = split(rule.name, '/');
         auto& group = groups.emplace_back(
             sdk::DeviceGroup{name[0], name[1], name[2], {}, {}, {.replicas = rule.replicas}});
+        if (rule.accelerator) group.device_class = sdk::DeviceClass::Accelerator;
         for (const auto& [key, value] : rule.attributes) group.attributes[key] = {value, ""};
     }
     std::optional<cdi::Registry> registry;

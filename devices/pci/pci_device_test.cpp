@@ -58,6 +58,18 @@ TEST_F(Pci, RulesMatchCardsAndOverlappingMatchesAreUnhealthy) {
     EXPECT_EQ(device_.reserve({"0000:04:00.0"})->env.at("DROVER_DEVICES_FPGA"), "0000:04:00.0");
 }
 
+TEST_F(Pci, AGpuComesWithItsDrmFilesOnly) {
+    const std::string dir = "/sys/bus/pci/devices/0000:03:00.0";
+    add_card("0000:03:00.0", "0x8086", "xe", 1);
+    put(dir + "/drm/renderD128/uevent", "DEVNAME=dri/renderD128\n");
+    put(dir + "/mei/mei0/uevent", "DEVNAME=mei0\n");
+    ASSERT_TRUE(rules({Rule{{"name", "intel/xpu/arc"}, {"driver", "xe"}, {"accelerator", true}}}));
+    EXPECT_EQ(nodes("0000:03:00.0"), "/dev/dri/renderD128 /dev/mei0 ");
+    put(dir + "/class", "0x030000\n");
+    EXPECT_EQ(nodes("0000:03:00.0"), "/dev/dri/renderD128 ");
+    EXPECT_EQ(device_.fingerprint()->at(0).device_class, sdk::DeviceClass::Accelerator);
+}
+
 TEST_F(Pci, ACharacterDeviceHasTheLocalityOfItsController) {
     link("/dev/ttyUSB0", "/dev/null");
     put("/dev/ttyUSB1", "no device");

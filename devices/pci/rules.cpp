@@ -56,6 +56,12 @@ std::vector<RuleMatch> pci_matches(const PciRule& rule, const std::string& root)
             std::erase_if(match.nodes, [](const std::string& path) {  // these manage the whole fabric
                 return path.starts_with("/dev/infiniband/umad") || path.starts_with("/dev/infiniband/issm");
             });
+            // A GPU's other files, such as its firmware interface, I2C buses and frame buffer, are not for
+            // tasks.
+            const auto is_drm = [](const std::string& path) { return path.starts_with("/dev/dri/"); };
+            const bool is_display_controller = is("/class", "03");
+            if (is_display_controller && std::ranges::any_of(match.nodes, is_drm))
+                std::erase_if(match.nodes, std::not_fn(is_drm));
             continue;
         }
         // This file grants access to the whole IOMMU group.
@@ -101,6 +107,7 @@ const sdk::Schema<PciConfig>& pci_schema() {
                                  .optional("driver", &R::driver)
                                  .optional("paths", &R::paths)
                                  .optional("replicas", &R::replicas)
+                                 .optional("accelerator", &R::accelerator)
                                  .optional("cdi_kind", &R::cdi_kind)
                                  .optional("attributes", &R::attributes);
     static const auto schema = sdk::Schema<PciConfig>().blocks("rule", &PciConfig::rules, rule);

@@ -14,6 +14,7 @@ struct PciRule {
     int64_t replicas = 1;
     sdk::StringMap attributes;
     std::string cdi_kind;  // "vendor/class" of the CDI specification to apply, if any
+    bool accelerator = false;
 };
 struct PciConfig {
     std::vector<PciRule> rules;

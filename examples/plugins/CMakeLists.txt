@@ -11,5 +11,8 @@ target_link_libraries(drover-driver-script PRIVATE Drover::PluginSDK)
 add_executable(drover-driver-queue queue_driver.cpp)
 target_link_libraries(drover-driver-queue PRIVATE Drover::PluginSDK)
 
+add_executable(drover-device-ring ring_device.cpp)
+target_link_libraries(drover-device-ring PRIVATE Drover::PluginSDK)
+
 add_executable(drover-device-slots slots_device.cpp)
 target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)

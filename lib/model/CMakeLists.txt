@@ -7,6 +7,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     cron.cpp
     csi.cpp
     dependencies.cpp
+    device_model.cpp
     devices.cpp
     diff.cpp
     diff_annotate.cpp

@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "base/strings.h"
+#include "model/device_model.h"
 #include "model/status.h"
 
 namespace drover::model {
@@ -23,30 +24,34 @@ std::optional<int64_t> size_in_mib(std::string_view text) {
 }
 
 std::vector<DeviceUse> device_uses(const Node& node, const std::vector<Allocation>& allocs) {
-    const auto full_name = [](const auto& group) {
-        return fmt::format("{}/{}/{}", group.vendor(), group.type(), group.name());
-    };
     std::vector<DeviceUse> out;
-    std::map<std::pair<std::string, std::string>, size_t> places;
     for (const auto& group : node.node_resources().devices())
         for (const auto& device : group.instances()) {
-            places[{full_name(group), device.id()}] = out.size();
-            out.emplace_back().set_group(full_name(group));
+            out.emplace_back().set_group(group_name(group));
+            out.back().set_accelerator(is_accelerator(group));
             *out.back().mutable_device() = device;
         }
+    const DeviceList listed(node);
+    DeviceList with_gone = listed;
+    const auto use_of = [&](const AllocatedDeviceResource& given, int index) -> DeviceUse& {
+        const auto held = identity_of(given, index);
+        for (size_t at = 0; at < listed.all().size(); ++at)
+            if (listed.exclude_each_other(listed.all()[at], held)) out[at].set_excluded(true);
+        if (const auto at = with_gone.find(held)) return out[*at];
+        with_gone.add(held);
+        auto& gone = out.emplace_back();
+        gone.set_group(held.group);
+        gone.set_accelerator(is_accelerator(given));
+        gone.mutable_device()->set_id(held.id);
+        gone.mutable_device()->set_health_description("the node no longer has this device");
+        return gone;
+    };
     for (const auto& alloc : allocs) {
         if (client_terminal(alloc)) continue;
         for (const auto& [task, resources] : alloc.allocated_resources().tasks())
             for (const auto& given : resources.devices())
-                for (const auto& id : given.device_ids()) {
-                    const auto [place, gone] = places.try_emplace({full_name(given), id}, out.size());
-                    if (gone) {
-                        out.emplace_back().set_group(full_name(given));
-                        out.back().mutable_device()->set_id(id);
-                        out.back().mutable_device()->set_health_description(
-                            "the node no longer has this device");
-                    }
-                    auto& holder = *out[place->second].add_holders();
+                for (int i = 0; i < given.device_ids_size(); ++i) {
+                    auto& holder = *use_of(given, i).add_holders();
                     holder.set_alloc_id(alloc.id());
                     holder.set_namespace_(alloc.namespace_());
                     holder.set_job_id(alloc.job_id());

@@ -53,14 +53,14 @@ grpc::ServerUnaryReactor* DeviceService::Reserve(grpc::CallbackServerContext* co
                                                  const devicepb::ReserveRequest* request,
                                                  devicepb::ReserveResponse* response) {
     return run_call(pool_, context, response, "Reserve", "", [this, request, response]() -> Status {
-        std::vector<std::string> ids(request->device_ids().begin(), request->device_ids().end());
-        if (ids.empty()) return make_error(Code::InvalidArgument, "Reserve: device_ids is empty");
-        const DeviceShare share{request->share(), request->share_memory_mb()};
+        const DeviceClaim claim = wire::from_proto(*request);
+        if (claim.device_ids.empty())
+            return make_error(Code::InvalidArgument, "Reserve: device_ids is empty");
+        const DeviceShare& share = claim.share;
         if (!(share.part >= 0 && share.part < 1) || share.memory_mb < 0)
             return make_error(Code::InvalidArgument, "Reserve: expected a share below 1, found {} ({} MiB)",
                               share.part, share.memory_mb);
-        DROVER_TRY(DeviceReservation reservation,
-                   share.part > 0 ? device_.reserve_share(ids, share) : device_.reserve(ids));
+        DROVER_TRY(const DeviceReservation reservation, device_.reserve_claim(claim));
         wire::to_proto(reservation, response);
         return {};
     });

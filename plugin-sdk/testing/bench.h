@@ -151,6 +151,7 @@ const std::vector<Check>& safety_checks();
 const std::vector<Check>& outside_checks();
 const std::vector<Check>& recovery_checks();
 const std::vector<Check>& device_checks();
+const std::vector<Check>& device_model_checks();
 const std::vector<Check>& claim_checks();
 
 }  // namespace drover::sdk::testing

@@ -7,11 +7,11 @@
 namespace drover::sdk::testing {
 namespace {
 
-const Device* first_healthy_device(const std::vector<DeviceGroup>& groups) {
+std::vector<std::string> first_healthy_set(const std::vector<DeviceGroup>& groups) {
     for (const DeviceGroup& group : groups)
         for (const Device& device : group.devices)
-            if (device.healthy) return &device;
-    return nullptr;
+            if (auto ids = smallest_healthy_set(group, device); !ids.empty()) return ids;
+    return {};
 }
 
 // Makes a check's calls for a new claim on the first healthy device, and releases the claim afterwards.
@@ -24,9 +24,9 @@ class ClaimCalls {
         const auto groups = DeviceFingerprint(plugin->channel()).next();
         if (!groups && groups.error().code() != Code::Ok && groups.error().code() != Code::NotFound)
             return Error(groups.error()).context("Fingerprint");
-        const Device* device = groups ? first_healthy_device(*groups) : nullptr;
-        if (!device) return skipped("no healthy device on this machine");
-        ClaimCalls calls(bench, device->id);
+        const auto ids = first_healthy_set(groups.value_or(std::vector<DeviceGroup>()));
+        if (ids.empty()) return skipped("no healthy device on this machine");
+        ClaimCalls calls(bench, ids);
         const Status status = steps(calls);
         (void)calls.release("");
         if (status) return {};
@@ -38,7 +38,7 @@ class ClaimCalls {
     Status release(std::string_view what) { return repeat(testing::release, what); }
     Status reserve() {
         DROVER_TRY(PluginProcess * plugin, bench_.running());
-        DROVER_CHECK(testing::reserve(plugin->channel(), claim_.device_ids).context("Reserve after Prepare"));
+        DROVER_CHECK(reserve_claim(plugin->channel(), claim_).context("Reserve after Prepare"));
         return {};
     }
     Status crash() {
@@ -48,8 +48,8 @@ class ClaimCalls {
     void next_allocation() { claim_.alloc_id = new_uuid(); }
 
  private:
-    ClaimCalls(Bench& bench, const std::string& device_id)
-        : bench_(bench), claim_{new_uuid(), "check", "default", "drover-check", {device_id}} {}
+    ClaimCalls(Bench& bench, const std::vector<std::string>& device_ids)
+        : bench_(bench), claim_{new_uuid(), "check", "default", "drover-check", device_ids} {}
 
     Status repeat(Status (*call)(const Channel&, const DeviceClaim&), std::string_view what) {
         DROVER_TRY(PluginProcess * plugin, bench_.running());

@@ -73,11 +73,12 @@ Verdict reserve_each(Bench& bench) {
     size_t count = 0;
     for (const DeviceGroup& group : *groups)
         for (const Device& device : group.devices) {
-            if (!device.healthy) continue;  // no task gets it
-            auto reserved = reserve(plugin->channel(), {device.id});
+            const auto ids = smallest_healthy_set(group, device);
+            if (ids.empty()) continue;  // no task gets it
+            auto reserved = reserve(plugin->channel(), ids);
             if (!reserved) return std::move(reserved).error().context("Reserve of " + device.id);
             // Pure: a host that has died asks for the same again.
-            auto again = reserve(plugin->channel(), {device.id});
+            auto again = reserve(plugin->channel(), ids);
             if (!again) return std::move(again).error().context("Reserve of " + device.id + ", repeated");
             if (*again != *reserved)
                 return failed("Reserve of {}, repeated: expected the same response, found a different one",
@@ -143,11 +144,14 @@ Verdict reserve_shares(Bench& bench) {
         DROVER_TRY(PluginProcess * plugin, bench.plugin());
         const int64_t parts = std::max<int64_t>(2, sharing.replicas);
         const DeviceShare share{1.0 / static_cast<double>(parts), sharing.memory_mb / parts};
-        DROVER_TRY(const auto whole, reserve(plugin->channel(), {device->id}));
+        DeviceClaim claim{"", "", "", "", smallest_healthy_set(group, *device), share};
+        if (claim.device_ids.empty()) return size_t{0};
+        if (group.device_class != DeviceClass::Unspecified && sharing.memory_mb == 0)
+            for (const auto& id : claim.device_ids) claim.assignments[id].slots = {0};
+        DROVER_TRY(const auto whole, reserve(plugin->channel(), claim.device_ids));
         DROVER_TRY(const auto first,
-                   reserve(plugin->channel(), {device->id}, share).context("a share of " + device->id));
-        DROVER_TRY(const auto second,
-                   reserve(plugin->channel(), {device->id}, share).context("a second share"));
+                   reserve_claim(plugin->channel(), claim).context("a share of " + device->id));
+        DROVER_TRY(const auto second, reserve_claim(plugin->channel(), claim).context("a second share"));
         if (second != first)
             return make_error(Code::Internal,
                               "a second share of {}: expected the same response, found a different one",
@@ -186,6 +190,12 @@ Verdict device_figures(Bench& bench) {
             if (!known.count(name))
                 return failed("expected statistics only for fingerprinted devices, found {}", name);
             if (figures.timestamp_unix_ns <= 0) return failed("{}: expected a timestamp, found none", name);
+            if (const int64_t percent = figures.utilization_percent.value_or(0); percent < 0 || percent > 100)
+                return failed("{}: expected a utilization from 0 to 100, found {}", name, percent);
+            if (const int64_t used = figures.memory_used_mb.value_or(0);
+                used < 0 || used > figures.memory_total_mb.value_or(used))
+                return failed("{}: expected the memory in use to be from 0 to the total, found {} MiB", name,
+                              used);
         }
     return {};
 }

@@ -22,10 +22,31 @@ DeviceFingerprint::DeviceFingerprint(const Channel& channel, std::optional<int64
           timeout_ns.value_or(channel.timeout_ns),
           from_response<std::vector<DeviceGroup>, devicepb::FingerprintResponse>) {}
 
+bool are_healthy(const DeviceGroup& group, const std::vector<std::string>& ids) {
+    return std::ranges::all_of(ids, [&](const std::string& id) {
+        const auto found = std::ranges::find(group.devices, id, &Device::id);
+        return found != group.devices.end() && found->healthy;
+    });
+}
+
+std::vector<std::string> smallest_healthy_set(const DeviceGroup& group, const Device& device) {
+    std::vector<std::string> smallest;
+    if (group.valid_sets.listed.empty() && device.healthy) smallest = {device.id};
+    for (const auto& set : group.valid_sets.listed) {
+        const bool is_smaller = smallest.empty() || set.size() < smallest.size();
+        if (is_smaller && std::ranges::count(set, device.id) > 0 && are_healthy(group, set)) smallest = set;
+    }
+    return smallest;
+}
+
 Result<DeviceReservation> reserve(const Channel& channel, const std::vector<std::string>& ids,
                                   const DeviceShare& share) {
+    return reserve_claim(channel, {"", "", "", "", ids, share});
+}
+
+Result<DeviceReservation> reserve_claim(const Channel& channel, const DeviceClaim& claim) {
     devicepb::ReserveRequest request;
-    wire::to_proto(ids, share, &request);
+    wire::to_proto(claim, &request);
     return call_rpc<DeviceReservation, devicepb::ReserveResponse>(channel, kDeviceService + "Reserve",
                                                                   request);
 }

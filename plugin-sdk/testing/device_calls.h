@@ -16,8 +16,13 @@ class DeviceFingerprint : public Rpc<std::vector<DeviceGroup>> {
     Result<std::vector<DeviceGroup>> next() { return result(); }
 };
 
+bool are_healthy(const DeviceGroup& group, const std::vector<std::string>& ids);
+// Returns the IDs of the smallest valid set of healthy devices that includes `device`, or none.
+std::vector<std::string> smallest_healthy_set(const DeviceGroup& group, const Device& device);
+
 Result<DeviceReservation> reserve(const Channel& channel, const std::vector<std::string>& ids,
                                   const DeviceShare& share = {});
+Result<DeviceReservation> reserve_claim(const Channel& channel, const DeviceClaim& claim);
 Status prepare(const Channel& channel, const DeviceClaim& claim);
 Status release(const Channel& channel, const DeviceClaim& claim);
 std::unique_ptr<Rpc<std::vector<DeviceGroupStats>>> open_device_stats(const Channel& channel,

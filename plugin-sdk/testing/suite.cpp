@@ -21,7 +21,7 @@ std::vector<Check> all_checks() {
     for (const auto* table :
          {&launch_checks(), &driver_checks(), &task_checks(), &process_checks(), &filesystem_checks(),
           &network_checks(), &cgroup_checks(), &isolation_checks(), &safety_checks(), &outside_checks(),
-          &recovery_checks(), &device_checks(), &claim_checks()})
+          &recovery_checks(), &device_checks(), &device_model_checks(), &claim_checks()})
         out.insert(out.end(), table->begin(), table->end());
     return out;
 }

@@ -94,6 +94,68 @@ Status check_attribute(const std::string& where, const Attribute& attribute) {
     return {};
 }
 
+Status check_valid_sets(const std::string& where, const DeviceSets& sets) {
+    if (sets.connected && !sets.listed.empty())
+        return make_error(Code::Internal, "{}: valid_sets is both connected and listed, expected one of them",
+                          where);
+    size_t ids = 0;
+    for (const auto& set : sets.listed) ids += std::max<size_t>(1, set.size());
+    if (ids > DeviceSets::kListedIdsMax)
+        return make_error(Code::Internal, "{}: valid_sets lists {} IDs, expected at most {}", where, ids,
+                          DeviceSets::kListedIdsMax);
+    return {};
+}
+
+// Groups without a class are spared, because their plugins were promised IDs that are local to a group.
+Status check_identities(const std::vector<DeviceGroup>& groups) {
+    std::map<std::string_view, const Device*> by_id;
+    for (const DeviceGroup& group : groups)
+        for (const Device& device : group.devices)
+            if (!by_id.emplace(device.id, &device).second && group.device_class != DeviceClass::Unspecified)
+                return make_error(Code::Internal, "device ID {:?} is in several groups, expected it in one",
+                                  device.id);
+    for (const auto& [id, device] : by_id)
+        if (const auto parent = by_id.find(device->parent);
+            parent != by_id.end() && !parent->second->parent.empty())
+            return make_error(Code::Internal,
+                              "device {:?}: its parent {:?} has the parent {:?}, expected none", id,
+                              device->parent, parent->second->parent);
+    return {};
+}
+
+void group_model_to_proto(const DeviceGroup& in, devicepb::DeviceGroup* out) {
+    out->set_device_class(static_cast<devicepb::DeviceClass>(in.device_class));
+    out->set_shared_between_namespaces(in.sharing.between_namespaces);
+    out->set_last_resort(in.last_resort);
+    out->set_connected_sets(in.valid_sets.connected);
+    for (const auto& set : in.valid_sets.listed)
+        out->add_listed_sets()->mutable_device_ids()->Assign(set.begin(), set.end());
+    if (in.config_schema) to_proto(*in.config_schema, out->mutable_config_schema());
+}
+
+// A class that only a later version knows counts as Other, and a schema that cannot be read as none.
+void group_model_from_proto(const devicepb::DeviceGroup& in, DeviceGroup& out) {
+    out.device_class = devicepb::DeviceClass_IsValid(in.device_class())
+                           ? static_cast<DeviceClass>(in.device_class())
+                           : DeviceClass::Other;
+    out.sharing.between_namespaces = in.shared_between_namespaces();
+    out.last_resort = in.last_resort();
+    out.valid_sets.connected = in.connected_sets();
+    for (const auto& set : in.listed_sets())
+        out.valid_sets.listed.emplace_back(set.device_ids().begin(), set.device_ids().end());
+    if (!in.has_config_schema()) return;
+    if (auto schema = from_proto(in.config_schema())) out.config_schema = std::move(*schema);
+}
+
+StatValue summary_of(const DeviceStats& stats) {
+    if (!stats.memory_used_mb || !std::holds_alternative<std::monostate>(stats.summary.value))
+        return stats.summary;
+    StatValue memory{
+        .value = *stats.memory_used_mb, .denominator = {}, .unit = "MiB", .description = "Memory in use"};
+    if (stats.memory_total_mb) memory.denominator = static_cast<double>(*stats.memory_total_mb);
+    return memory;
+}
+
 }  // namespace
 
 Status check_groups(const std::vector<DeviceGroup>& groups) {
@@ -118,8 +180,9 @@ Status check_groups(const std::vector<DeviceGroup>& groups) {
                               group.sharing.memory_mb, kSharedMemoryMbMax);
         for (const auto& [key, value] : group.attributes)
             DROVER_CHECK(check_attribute(fmt::format("{}: attribute {}", name, key), value));
+        DROVER_CHECK(check_valid_sets(name, group.valid_sets));
     }
-    return {};
+    return check_identities(groups);
 }
 
 void to_proto(const std::vector<DeviceGroup>& in, devicepb::FingerprintResponse* out) {
@@ -131,12 +194,15 @@ void to_proto(const std::vector<DeviceGroup>& in, devicepb::FingerprintResponse*
         to->set_replicas(group.sharing.replicas);
         to->set_shared_memory_mb(group.sharing.memory_mb);
         to->set_shares_enforced(group.sharing.enforced);
+        group_model_to_proto(group, to);
         for (const auto& [name, value] : group.attributes)
             if (is_finite(value.value)) to_proto(value, &(*to->mutable_attributes())[name]);
         for (const Device& device : group.devices) {
             devicepb::DetectedDevice* each = to->add_devices();
             each->set_id(device.id);
-            each->set_healthy(device.healthy);
+            each->set_healthy(device.healthy && device.state != DeviceState::Absent);
+            each->set_parent(device.parent);
+            each->set_state(static_cast<devicepb::DeviceState>(device.state));
             each->set_link_group(device.link_group);
             each->mutable_links()->insert(device.links.begin(), device.links.end());
             each->set_draining(device.draining);
@@ -156,25 +222,40 @@ std::vector<DeviceGroup> from_proto(const devicepb::FingerprintResponse& in) {
                                                        .devices = {},
                                                        .attributes = {}});
         to.sharing = {group.replicas(), group.shared_memory_mb(), group.shares_enforced()};
+        group_model_from_proto(group, to);
         for (const auto& [name, value] : group.attributes())
             if (std::isfinite(value.float_val())) to.attributes[name] = from_proto(value);
         for (const devicepb::DetectedDevice& device : group.devices())
             to.devices.push_back({.id = device.id(),
-                                  .healthy = device.healthy(),
+                                  .healthy = device.healthy() && device.state() != devicepb::STATE_ABSENT,
                                   .health_description = device.health_description(),
                                   .pci_bus_id = device.hw_locality().pci_bus_id(),
                                   .link_group = device.link_group(),
                                   .links = {device.links().begin(), device.links().end()},
                                   .draining = device.draining(),
-                                  .evacuate = device.evacuate()});
+                                  .evacuate = device.evacuate(),
+                                  .parent = device.parent(),
+                                  .state = devicepb::DeviceState_IsValid(device.state())
+                                               ? static_cast<DeviceState>(device.state())
+                                               : DeviceState::Ready});
     }
     return out;
 }
 
-void to_proto(const std::vector<std::string>& ids, const DeviceShare& share, devicepb::ReserveRequest* out) {
-    out->mutable_device_ids()->Assign(ids.begin(), ids.end());
-    out->set_share(share.part);
-    out->set_share_memory_mb(share.memory_mb);
+void to_proto(const DeviceClaim& in, devicepb::ReserveRequest* out) {
+    out->mutable_device_ids()->Assign(in.device_ids.begin(), in.device_ids.end());
+    out->set_share(in.share.part);
+    out->set_share_memory_mb(in.share.memory_mb);
+    to_proto(in, out->mutable_claim());
+}
+
+// Nomad and older agents send no claim.
+DeviceClaim from_proto(const devicepb::ReserveRequest& in) {
+    auto claim = in.claim();
+    *claim.mutable_device_ids() = in.device_ids();
+    claim.set_share(in.share());
+    claim.set_share_memory_mb(in.share_memory_mb());
+    return from_proto(claim);
 }
 
 void to_proto(const DeviceReservation& in, devicepb::ReserveResponse* out) {
@@ -223,7 +304,10 @@ void to_proto(const std::vector<DeviceGroupStats>& in, devicepb::StatsResponse* 
         to->set_name(group.name);
         for (const auto& [id, stats] : group.instances) {
             devicepb::DeviceStats& each = (*to->mutable_instance_stats())[id];
-            value_to_proto(stats.summary, each.mutable_summary());
+            value_to_proto(summary_of(stats), each.mutable_summary());
+            if (stats.utilization_percent) each.set_utilization_percent(*stats.utilization_percent);
+            if (stats.memory_used_mb) each.set_memory_used_mb(*stats.memory_used_mb);
+            if (stats.memory_total_mb) each.set_memory_total_mb(*stats.memory_total_mb);
             object_to_proto(stats.stats, each.mutable_stats());
             *each.mutable_timestamp() = timestamp_to_proto(stats.timestamp_unix_ns ? stats.timestamp_unix_ns : now);
         }
@@ -237,10 +321,15 @@ std::vector<DeviceGroupStats> from_proto(const devicepb::StatsResponse& in) {
         to.vendor = group.vendor();
         to.type = group.type();
         to.name = group.name();
-        for (const auto& [id, stats] : group.instance_stats())
-            to.instances[id] = {.summary = value_from_proto(stats.summary()),
-                                .stats = object_from_proto(stats.stats(), 0),
-                                .timestamp_unix_ns = timestamp_from_proto(stats.timestamp())};
+        for (const auto& [id, stats] : group.instance_stats()) {
+            DeviceStats& each =
+                to.instances[id] = {.summary = value_from_proto(stats.summary()),
+                                    .stats = object_from_proto(stats.stats(), 0),
+                                    .timestamp_unix_ns = timestamp_from_proto(stats.timestamp())};
+            if (stats.has_utilization_percent()) each.utilization_percent = stats.utilization_percent();
+            if (stats.has_memory_used_mb()) each.memory_used_mb = stats.memory_used_mb();
+            if (stats.has_memory_total_mb()) each.memory_total_mb = stats.memory_total_mb();
+        }
     }
     return out;
 }
@@ -253,15 +342,27 @@ void to_proto(const DeviceClaim& in, devicepb::DeviceClaim* out) {
     out->mutable_device_ids()->Assign(in.device_ids.begin(), in.device_ids.end());
     out->set_share(in.share.part);
     out->set_share_memory_mb(in.share.memory_mb);
+    for (const auto& [id, assignment] : in.assignments) {
+        auto& to = (*out->mutable_assignments())[id];
+        to.mutable_slots()->Assign(assignment.slots.begin(), assignment.slots.end());
+        to.set_msgpack_config(assignment.config);
+    }
 }
 
 DeviceClaim from_proto(const devicepb::DeviceClaim& in) {
-    return {.alloc_id = in.alloc_id(),
-            .task_name = in.task_name(),
-            .job_namespace = in.namespace_(),
-            .job_id = in.job_id(),
-            .device_ids = {in.device_ids().begin(), in.device_ids().end()},
-            .share = {in.share(), in.share_memory_mb()}};
+    DeviceClaim out{.alloc_id = in.alloc_id(),
+                    .task_name = in.task_name(),
+                    .job_namespace = in.namespace_(),
+                    .job_id = in.job_id(),
+                    .device_ids = {in.device_ids().begin(), in.device_ids().end()},
+                    .share = {in.share(), in.share_memory_mb()}};
+    for (const auto& id : out.device_ids) {
+        DeviceAssignment& to = out.assignments[id];
+        if (const auto found = in.assignments().find(id); found != in.assignments().end())
+            to = {{found->second.slots().begin(), found->second.slots().end()},
+                  found->second.msgpack_config()};
+    }
+    return out;
 }
 
 }  // namespace drover::sdk::wire

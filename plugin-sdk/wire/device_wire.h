@@ -16,7 +16,8 @@ std::vector<DeviceGroup> from_proto(const devicepb::FingerprintResponse& in);
 // sends, a host what it gets (a Nomad agent ends the plugin for it).
 Status check_groups(const std::vector<DeviceGroup>& groups);
 
-void to_proto(const std::vector<std::string>& ids, const DeviceShare& share, devicepb::ReserveRequest* out);
+void to_proto(const DeviceClaim& in, devicepb::ReserveRequest* out);
+DeviceClaim from_proto(const devicepb::ReserveRequest& in);
 void to_proto(const DeviceReservation& in, devicepb::ReserveResponse* out);
 DeviceReservation from_proto(const devicepb::ReserveResponse& in);
 

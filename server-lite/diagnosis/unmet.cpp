@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/device_model.h"
 #include "model/devices.h"
 #include "model/status.h"
 #include "server-lite/scheduler/hardware/device_match.h"
@@ -124,32 +125,36 @@ void note_csi_volumes(const State& state, const Job& job, std::vector<std::strin
                                             group.name(), volume.source(), job.namespace_()));
 }
 
-std::string full_name(const model::NodeDeviceResource& device) {
-    return fmt::format("{}/{}/{}", device.vendor(), device.type(), device.name());
-}
-
 // Returns why no node could ever satisfy the device request, or "" if one could.
 std::string device_problem(const State& state, const model::RequestedDevice& request) {
     const HardwareRequest::Option option{&request, model::size_in_mib(request.memory()).value_or(0)};
     Names known;
-    std::string most_name, incomparable;
+    std::string most_name, incomparable, other_sizes;
     size_t most = 0;
     bool named = false, enough = false;
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         for (const auto& device : node->node_resources().devices()) {
-            known.insert(full_name(device));
+            known.insert(model::group_name(device));
             named = named || device_named(request, device);
             if (incomparable.empty() && device_named(request, device))
                 incomparable = incomparable_constraint(request, device);
             if (!share_of(option, device, device_memory_mb(device))) continue;
             const auto count = static_cast<size_t>(device.instances_size());
-            if (count > most) most = count, most_name = full_name(device);
-            enough = enough || count >= device_count(request);
+            if (count > most) most = count, most_name = model::group_name(device);
+            if (count < device_count(request)) continue;
+            if (const ValidSets sets(device, 0);
+                device.has_valid_sets() && !sets.has_size(device_count(request)))
+                other_sizes = fmt::format("{} works only in {}", model::group_name(device), sets.describe());
+            else
+                enough = true;
         }
         return !enough;
     });
     if (enough) return "";
     if (!named) return fmt::format("no node has the device \"{}\"; {}", request.name(), there_are(known));
+    if (!other_sizes.empty())
+        return fmt::format("requests {} of device {:?}, but {}", device_count(request), request.name(),
+                           other_sizes);
     if (most == 0 && !incomparable.empty()) return incomparable;
     if (most == 0 && option.memory_mb > 0)
         return fmt::format("no device \"{}\" that meets the constraints has {} of memory; {}", request.name(),

@@ -2,6 +2,7 @@
 #include "server-lite/fsm/ledger.h"
 
 #include "base/clock.h"
+#include "model/device_model.h"
 #include "server-lite/fsm/state_writer.h"
 #include "server-lite/state/accounting.h"
 #include "server-lite/state/feature_level.h"
@@ -17,9 +18,9 @@ UsageRate rate_on_node(const model::AllocatedResources& resources, const model::
     int64_t parts = 0;
     for (const auto& [name, task] : resources.tasks())
         for (const auto& device : task.devices())
-            for (int i = 0; device.type() == "gpu" && i < device.device_ids_size(); ++i)
-                parts += device_parts(device.share()) /
-                         (i < device.cards_size() ? partitions_of_card(node, device.cards(i)) : 1);
+            for (int i = 0; model::is_accelerator(device) && i < device.device_ids_size(); ++i)
+                parts +=
+                    device_parts(device.share()) / model::parts_of_card(node, model::identity_of(device, i));
     const auto& cpu = node.node_resources().cpu();
     const double core_mhz = cpu.total_cpu_cores() > 0 && cpu.cpu_shares() > 0
                                 ? static_cast<double>(cpu.cpu_shares()) / cpu.total_cpu_cores()

@@ -4,6 +4,7 @@
 #include <set>
 #include "base/strings.h"
 #include "model/dependencies.h"
+#include "model/device_model.h"
 #include "model/endings.h"
 #include "model/interruption_text.h"
 #include "model/job_compare.h"
@@ -13,7 +14,6 @@
 #include "server-lite/runs/alloc_failure.h"
 #include "server-lite/runs/derived_results.h"
 #include "server-lite/runs/run_slots.h"
-#include "server-lite/state/request_mix.h"
 
 namespace drover::server {
 namespace {
@@ -21,11 +21,9 @@ namespace {
 double requested_gpus(const model::TaskGroup& group) {
     double gpus = 0;
     for (const auto& task : group.tasks())
-        for (const auto& device : task.resources().devices()) {
-            const auto name = split(device.name(), '/');  // type, vendor/type or vendor/type/model
-            if (!name.empty() && name[name.size() > 1 ? 1 : 0] == kGpuDeviceType)
+        for (const auto& device : task.resources().devices())
+            if (model::requested_type(device) == model::kGpuType)
                 gpus += static_cast<double>(device.has_count() ? device.count() : 1);
-        }
     return gpus;
 }
 

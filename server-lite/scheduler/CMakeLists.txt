@@ -26,6 +26,7 @@ drover_server_module(LIBS re2
     hardware/hardware_offer.cpp
     hardware/locality.cpp
     hardware/node_cache.cpp
+    hardware/valid_sets.cpp
     hardware/version.cpp
     place/assign.cpp
     place/availability.cpp

@@ -102,9 +102,10 @@ bool fits_beside_guarantees(const State& state, const model::Job& job, const Quo
         const auto& resources = entry.node->node_resources();
         capacity.sum.add(entry.available);
         capacity.cores += resources.cpu().total_cpu_cores();
-        for (const auto& group : resources.devices())
-            capacity.devices[{group.vendor(), group.type(), group.name()}] +=
-                group.instances_size() * kDeviceParts;
+        for (const auto& group : entry.hardware->groups)
+            if (const auto& info = *group.info; !group.has_listed_parents)
+                capacity.devices[{info.vendor(), info.type(), info.name()}] +=
+                    info.instances_size() * kDeviceParts;
     }
     return std::ranges::all_of(promised, [&](const auto& one) {
         const QuotaDimension& sum = one.second;

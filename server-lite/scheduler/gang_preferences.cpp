@@ -7,7 +7,7 @@
 #include "model/node_faults.h"
 #include "model/status.h"
 #include "server-lite/scheduler/hardware/device_match.h"
-#include "server-lite/state/request_mix.h"
+#include "server-lite/scheduler/hardware/node_cache.h"
 
 namespace drover::server::detail {
 namespace {
@@ -16,12 +16,10 @@ namespace {
 constexpr unsigned kNvlinkDomain = 1, kModel = 2, kAdapters = 4;
 constexpr size_t kNamedModelsMax = 4;
 
-const model::RequestedDevice* gpu_request(const model::TaskGroup& group) {
+const model::RequestedDevice* gpu_request(const State& state, const model::TaskGroup& group) {
     for (const auto& task : group.tasks())
-        for (const auto& device : task.resources().devices()) {
-            const auto name = split(device.name(), '/');  // type, vendor/type or vendor/type/model
-            if (!name.empty() && name[name.size() > 1 ? 1 : 0] == kGpuDeviceType) return &device;
-        }
+        for (const auto& device : task.resources().devices())
+            if (model::requests_accelerator(device, node_cache_of(state)->accelerator_types)) return &device;
     return nullptr;
 }
 
@@ -51,11 +49,20 @@ std::string_view failed_adapter(const model::Node& node) {
     return first.empty() ? first : first.substr(model::kRdmaAdapterPrefix.size());
 }
 
+// A node that offers a chip and its cores has one model.
+bool has_listed_parent(const model::Node& node, const model::NodeDeviceResource& parts) {
+    if (parts.instances().empty() || parts.instances(0).parent().empty()) return false;
+    return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
+        return std::ranges::count(group.instances(), parts.instances(0).parent(), &model::NodeDevice::id) > 0;
+    });
+}
+
 std::string offered_models(const model::Node& node, const model::RequestedDevice& request) {
     const auto& devices = node.node_resources().devices();
     std::set<std::string_view> models;
     for (const auto& device : devices)
-        if (device.type() == kGpuDeviceType && (devices.size() == 1 || device_matches(request, device)))
+        if (model::is_accelerator(device) && (devices.size() == 1 || device_matches(request, device)) &&
+            !has_listed_parent(node, device))
             models.insert(device.name());
     return fmt::format("{}", fmt::join(models, ","));
 }
@@ -65,14 +72,14 @@ std::string offered_models(const model::Node& node, const model::RequestedDevice
 GangPreferences::GangPreferences(const Work& work, const std::string& gang) : work_(work), gang_(gang) {
     int64_t largest = 0, members = 0;
     for (const auto& group : work.job->task_groups())
-        if (const auto* request = group.gang() == gang ? gpu_request(group) : nullptr;
+        if (const auto* request = group.gang() == gang ? gpu_request(work.state, group) : nullptr;
             request && group.count() > largest) {
             largest = group.count();
             request_ = request;
         }
     if (!request_) return;
     for (const auto& group : work.job->task_groups()) {
-        const auto* request = group.gang() == gang ? gpu_request(group) : nullptr;
+        const auto* request = group.gang() == gang ? gpu_request(work.state, group) : nullptr;
         if (!request || !accept_same_gpus(*request, *request_)) continue;
         groups_.insert(group.name());
         members += group.count();
@@ -89,7 +96,7 @@ GangPreferences::Members GangPreferences::members() const {
         if (node) out.nodes.emplace(node->id(), node);
         for (const auto& [name, task] : alloc.allocated_resources().tasks())
             for (const auto& device : task.devices())
-                if (device.type() == kGpuDeviceType) out.models.insert(device.name());
+                if (model::is_accelerator(device)) out.models.insert(device.name());
         return node;
     };
     std::set<std::string_view> placed;

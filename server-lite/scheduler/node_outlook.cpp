@@ -24,6 +24,7 @@ std::optional<size_t> device_index(const Hardware& hardware, const model::Alloca
 NodeOutlook::NodeOutlook(const model::Node& node, const Hardware& hardware, const NodeUsage& usage,
                          const std::vector<AllocEnding>& endings, const ReservedPlacements& reserved)
     : node_(&node), free_(Amounts::free_on(node, usage)), free_parts_(hardware.free_parts(usage)) {
+    is_unbounded_ = hardware.has_relatives;
     for (const auto& ending : endings) running_.emplace_back(ending, use_of(*ending.record->alloc, hardware));
     for (const auto& [reservation, placed] : reserved)
         reserved_.emplace_back(reservation, use_of(*placed, hardware));
@@ -36,13 +37,13 @@ NodeOutlook::Use NodeOutlook::use_of(const model::Allocation& alloc, const Hardw
             for (const auto& id : held.device_ids()) {
                 const auto at = device_index(hardware, held, id);
                 if (at) use.devices.emplace_back(*at, device_parts(held.share()));
-                has_unknown_device_ |= !at;
+                is_unbounded_ |= !at;
             }
     return use;
 }
 
 bool NodeOutlook::might_fit(const Amounts& need, int64_t count, RunWindow window) const {
-    if (has_unknown_device_) return true;
+    if (is_unbounded_) return true;
     Amounts free = free_;
     auto parts = free_parts_;
     for (const auto& [ending, use] : running_) {

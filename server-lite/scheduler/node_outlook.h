@@ -31,7 +31,9 @@ class NodeOutlook {
     std::vector<int64_t> free_parts_;  // per device
     std::vector<std::pair<AllocEnding, Use>> running_;
     std::vector<std::pair<const model::Forecast*, Use>> reserved_;
-    bool has_unknown_device_ = false;  // the node no longer reports it, so its effect cannot be bounded
+    // The node no longer reports a held device, or has parents and parts. Sums of free parts then bound
+    // nothing.
+    bool is_unbounded_ = false;
 };
 
 }  // namespace drover::server

@@ -9,13 +9,6 @@
 
 namespace drover::server {
 
-int partitions_of_card(const model::Node& node, const std::string& card) {
-    int count = 0;
-    for (const auto& group : node.node_resources().devices())
-        for (const auto& device : group.instances()) count += device.locality().pci_bus_id() == card;
-    return card.empty() ? 1 : std::max(1, count);
-}
-
 // The result is derived from the series and not stored, because exp() can differ between servers.
 DecayedUsage decayed_usage(const State& state, std::string_view ns, int64_t now_ns, int64_t half_life_ns) {
     const auto account = state.usage_accounts.get(job_key(ns, ""));

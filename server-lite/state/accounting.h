@@ -12,9 +12,6 @@ namespace drover::server {
 
 inline constexpr double kMilliPerUnit = 1000;
 
-// Counts the devices, such as MIG instances, into which the card at this PCI address is partitioned.
-int partitions_of_card(const model::Node& node, const std::string& card);
-
 struct DecayedUsage {
     double gpu_seconds = 0;
     double core_seconds = 0;

@@ -73,6 +73,8 @@ enum class Feature : uint8_t {
 
     PendingServices = 5,  // a service that waits for a dependency is pending, even if it has run before
     VoidDeadlines = 5,    // the deadline of a gang that has been requeued no longer ends it
+    DeviceModel = 5,      // allocations record the class, plugin and parents of their devices
+    KeptEndings = 5,      // a node's list of kept allocations says which have ended
 };
 
 constexpr uint32_t level_of(Feature feature) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/isolation_rules.h"
+#include "model/device_model.h"
 #include "model/isolation.h"
 #include "model/private_environment.h"
 #include "model/status.h"
@@ -17,10 +18,6 @@ int64_t add_share(boost::container::flat_map<uint64_t, int64_t>& gpus, uint64_t 
 
 }  // namespace
 
-bool is_gpu_share(const model::AllocatedDeviceResource& given) {
-    return device_parts(given.share()) < kDeviceParts && given.type() == "gpu";
-}
-
 uint64_t gpu_key(std::string_view node_id, std::string_view device_id) {
     return std::hash<std::string>()(pair_key(node_id, device_id));
 }
@@ -35,9 +32,10 @@ QuotaUse::QuotaUse(const model::AllocatedResources& of_one, std::string_view nod
         for (const auto& device : task.devices()) {
             const DeviceModel kind{device.vendor(), device.type(), device.name()};
             const int64_t parts = device_parts(device.share());
+            const bool counts_in_full = parts < kDeviceParts && model::is_accelerator(device);
             for (const auto& id : device.device_ids())
                 devices[kind] +=
-                    is_gpu_share(device) ? add_share(shared_gpus[kind], gpu_key(node_id, id), parts) : parts;
+                    counts_in_full ? add_share(shared_gpus[kind], gpu_key(node_id, id), parts) : parts;
         }
     }
 }

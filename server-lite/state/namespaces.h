@@ -18,7 +18,6 @@ struct State;
 
 using DeviceModel = std::tuple<std::string, std::string, std::string>;  // vendor, type and name
 
-bool is_gpu_share(const model::AllocatedDeviceResource& given);
 // Identifies a GPU in the cluster. It is a hash, because every evaluation copies its quota's usage.
 uint64_t gpu_key(std::string_view node_id, std::string_view device_id);
 

@@ -3,7 +3,6 @@
 
 #include <bit>
 
-#include "base/strings.h"
 #include "model/devices.h"
 #include "model/status.h"
 
@@ -13,15 +12,14 @@ namespace {
 // Larger `device` blocks are ignored, because the evaluations of other jobs check their constraints.
 constexpr size_t kLearnedRequestBytesMax = 1024;
 
-std::vector<const model::RequestedDevice*> learned_requests(const model::TaskGroup& group) {
+std::vector<const model::RequestedDevice*> learned_requests(const model::TaskGroup& group,
+                                                            const model::AcceleratorTypes& types) {
     std::vector<const model::RequestedDevice*> out;
     for (const auto& task : group.tasks())
-        for (const auto& device : task.resources().devices()) {
-            const auto name = split(device.name(), '/');  // type, vendor/type or vendor/type/model
-            if (!name.empty() && name[name.size() > 1 ? 1 : 0] == kGpuDeviceType &&
+        for (const auto& device : task.resources().devices())
+            if (model::requests_accelerator(device, types) &&
                 device.ByteSizeLong() <= kLearnedRequestBytesMax)
                 out.push_back(&device);
-        }
     return out;
 }
 
@@ -38,8 +36,8 @@ const model::TaskGroup* requesting_group(const AllocRecord& record) {
 }  // namespace
 
 void count_requests(RequestMix& mix, const model::Job& job, const model::TaskGroup& group,
-                    const model::Comparable& size, int by) {
-    const auto requests = learned_requests(group);
+                    const model::AcceleratorTypes& types, const model::Comparable& size, int by) {
+    const auto requests = learned_requests(group, types);
     for (const auto* request : requests) {
         // A request that got its `otherwise` fallback can name any size. The limit keeps the sum in range.
         const auto device_memory_mb =
@@ -65,18 +63,23 @@ void count_requests(RequestMix& mix, const model::Job& job, const model::TaskGro
 
 void count_requests(RequestMix& mix, const AllocRecord& record, const model::AllocatedResources& resources,
                     int by) {
-    const auto& tasks = resources.tasks();
-    if (std::all_of(tasks.begin(), tasks.end(),
-                    [](const auto& task) { return task.second.devices().empty(); }))
-        return;
-    if (const auto* group = requesting_group(record))
-        count_requests(mix, *record.job, *group, model::comparable(resources), by);
+    bool has_devices = false;
+    model::AcceleratorTypes types;
+    for (const auto& [name, task] : resources.tasks())
+        for (const auto& given : task.devices()) {
+            has_devices = true;
+            if (model::is_accelerator(given)) types.insert(given.type());
+        }
+    if (const auto* group = has_devices ? requesting_group(record) : nullptr)
+        count_requests(mix, *record.job, *group, types, model::comparable(resources), by);
 }
 
 void recount_requests(RequestMix& mix, const AllocRecord& before, const AllocRecord& after) {
     if (before.job == after.job || !holds_resources(before) || !holds_resources(after)) return;
+    const auto wants_devices = [](const model::Task& task) { return !task.resources().devices().empty(); };
     for (const auto& [record, by] : {std::pair(&before, -1), std::pair(&after, 1)})
-        if (const auto* group = requesting_group(*record); group && !learned_requests(*group).empty())
+        if (const auto* group = requesting_group(*record);
+            group && std::ranges::any_of(group->tasks(), wants_devices))
             count_requests(mix, *record,
                            record->alloc.without(kAllocMetrics | kAllocTasks).allocated_resources(), by);
 }

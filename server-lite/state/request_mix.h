@@ -3,11 +3,10 @@
 // it to predict future requests (scheduler/fragmentation.h). It consists of integer sums over the current
 // allocations, so it is the same on every server and snapshots do not store it. Pure.
 #pragma once
+#include "model/device_model.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
-
-inline constexpr std::string_view kGpuDeviceType = "gpu";
 
 // The `device` blocks with the same node pool, name, count and constraints, and about the same device memory.
 struct RequestClass {
@@ -19,9 +18,10 @@ struct RequestClass {
 };
 using RequestMix = Table<std::shared_ptr<const RequestClass>>;
 
-// Adds (by = 1) or removes (by = -1) the GPU requests of one allocation of `group`, which uses `size`.
+// Adds (by = 1) or removes (by = -1) the accelerator requests of one allocation of `group`, which uses
+// `size`.
 void count_requests(RequestMix& mix, const model::Job& job, const model::TaskGroup& group,
-                    const model::Comparable& size, int by);
+                    const model::AcceleratorTypes& types, const model::Comparable& size, int by);
 // The same for a stored allocation, whose parsed resources are `resources`.
 void count_requests(RequestMix& mix, const AllocRecord& record, const model::AllocatedResources& resources,
                     int by);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/state.h"
 
+#include "model/device_model.h"
 #include "model/gangs.h"
 #include "model/held_ports.h"
 #include "model/status.h"
@@ -42,8 +43,9 @@ void count_hardware(NodeUsage& usage, const model::Allocation& alloc, int by) {
                                       .try_emplace(fmt::format("{}/{}/{}/{}", given.vendor(), given.type(),
                                                                given.name(), given.device_ids(i)))
                                       .first;
-                if (i < given.cards_size()) held->second.card = given.cards(i);
-                if (is_gpu_share(given)) count_tenant(held->second, alloc, by);
+                if (auto& identity = held->second.identity; !identity)
+                    identity = std::make_shared<const model::DeviceIdentity>(model::identity_of(given, i));
+                if (device_parts(given.share()) < kDeviceParts) count_tenant(held->second, alloc, by);
                 if ((held->second.parts += by * device_parts(given.share())) <= 0) usage.devices.erase(held);
             }
     }

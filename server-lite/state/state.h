@@ -16,6 +16,10 @@ namespace drover::cmd {
 class RestoreInfo;
 }
 
+namespace drover::model {
+struct DeviceIdentity;
+}  // namespace drover::model
+
 namespace drover::server {
 
 using JobId = std::pair<std::string, std::string>;  // namespace, id
@@ -35,7 +39,7 @@ inline int64_t device_parts(double share) {
     return share > 0 && share < 1 ? std::max<int64_t>(1, static_cast<int64_t>(share * kDeviceParts))
                                   : kDeviceParts;
 }
-// The namespace of a task that has a share of a GPU.
+// The namespace of a task that has a share of a device.
 struct GpuTenant {
     std::string ns;
     bool isolated = false;
@@ -43,11 +47,12 @@ struct GpuTenant {
 };
 
 struct HeldDevice {
-    int64_t parts = 0;  // of all who have it
-    std::string card;   // its PCI address, when it has one
+    int64_t parts = 0;                                      // of all who have it
+    std::shared_ptr<const model::DeviceIdentity> identity;  // as its first holder recorded it
     std::multiset<GpuTenant> tenants = {};
 
-    // Tasks on one GPU can exhaust its memory or crash it, so an isolated namespace shares with no other.
+    // Tasks on one device can exhaust its memory or crash it, so an isolated namespace shares with no other,
+    // unless the device's plugin says that this is safe.
     bool admits(const GpuTenant& tenant) const;
 };
 

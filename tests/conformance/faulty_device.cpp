@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A device plugin that makes one selectable mistake, for testing `drover plugin check`. Its device is a
 // directory: the file `owner` names the allocation that it is prepared for, and `down` makes it fail.
+#include <unistd.h>
+
 #include <atomic>
 
 #include "base/clock.h"
@@ -33,15 +35,25 @@ class FaultyDevice final : public sdk::DevicePlugin {
         if (has("invalid_name")) group.name = "85~C";
         if (path_exists(config_.dir + "/down") && !has("stays_healthy"))
             group.devices[0] = {"a", false, has("invalid_reason") ? "85~C" : "too hot", ""};
-        return std::vector{group};
+        if (has("unstable_ids")) group.devices.push_back({std::to_string(::getpid()), true, "", ""});
+        return std::vector{group, chips(), cores()};
     }
     Result<sdk::DeviceReservation> reserve(const std::vector<std::string>& ids) override {
-        if (ids[0] != "a") return Error(Code::NotFound, "no such device");
-        return sdk::DeviceReservation();
+        if (ids[0] == "no-such-device") return Error(Code::NotFound, "no such device");
+        if (ids[0].starts_with('c') && ids.size() == 2 && ids[1] == "c2")
+            return Error(Code::FailedPrecondition, "the chips are not linked");
+        sdk::DeviceReservation out;
+        if (!has("tells_nothing")) out.env["IDS"] = fmt::to_string(fmt::join(ids, ","));
+        out.devices.push_back({"/dev/card", has("missing_node") ? "/dev/no-such-node" : "/dev/null", "rw"});
+        if (has("plain_file_node")) out.devices.push_back({"/dev/other", "/proc/version", "rw"});
+        if (has("missing_mount"))
+            out.mounts.emplace_back() = {.task_path = "/lib/x.so", .host_path = "/no/x.so"};
+        return out;
     }
     Result<std::vector<sdk::DeviceGroupStats>> stats() override {
         sdk::DeviceGroupStats group{"test", "card", "one", {}};
         group.instances["a"].summary.value = int64_t{85};
+        group.instances["a"].utilization_percent = has("per_mille") ? 850 : 85;
         return std::vector{group};
     }
 
@@ -61,6 +73,22 @@ class FaultyDevice final : public sdk::DevicePlugin {
     }
 
  private:
+    sdk::DeviceGroup chips() const {
+        sdk::DeviceGroup group{"test", "npu", "chip", {}, {}};
+        group.device_class = sdk::DeviceClass::Accelerator;
+        for (const char* id : {"c0", "c1", "c2"}) group.devices.push_back({id, true, "", ""});
+        group.devices[0].pci_bus_id = "0000:03:00.0";
+        if (!has("hides_sets")) group.valid_sets.listed = {{"c0", "c1"}, {"c2"}};
+        if (has("unknown_member")) group.valid_sets.listed.push_back({"c0", "c7"});
+        return group;
+    }
+    sdk::DeviceGroup cores() const {
+        sdk::DeviceGroup group{
+            "test", "npu", "core", {{has("same_id") ? "c1" : "k0", true, "", "0000:03:00.0"}}, {}};
+        group.device_class = sdk::DeviceClass::Accelerator;
+        if (!has("no_parent")) group.devices[0].parent = "c0";
+        return group;
+    }
     bool has(std::string_view fault) const { return config_.fault == fault; }
     std::string owner() const { return read_file(config_.dir + "/owner").value_or(""); }
 

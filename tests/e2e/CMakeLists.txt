@@ -86,7 +86,13 @@ drover_python_test(NAME backup_page SLOW LABEL e2e SCRIPT backup_page_test.py TI
 drover_python_test(NAME admission_policies LABEL e2e SCRIPT admission_policies_test.py TIMEOUT 600)
 drover_python_test(NAME node_pools LABEL e2e SCRIPT node_pools_test.py TIMEOUT 600)
 drover_python_test(NAME namespaces LABEL e2e SCRIPT namespaces_test.py TIMEOUT 600)
-drover_python_test(NAME shared_gpu_cluster LABEL e2e SCRIPT shared_gpu_cluster_test.py TIMEOUT 600)
+drover_python_test(NAME shared_gpu_cluster LABEL e2e SCRIPT shared_gpu_cluster_test.py ARGS SharedGpuCluster
+  TIMEOUT 600)
+drover_plugin(NAME drover-device-ring ROOM devices SRCS ${PROJECT_SOURCE_DIR}/examples/plugins/ring_device.cpp
+  DEPS plugin-sdk TEST_ONLY)
+drover_python_test(NAME shared_accelerator_cluster SLOW LABEL e2e SCRIPT shared_gpu_cluster_test.py
+  ARGS SharedAcceleratorCluster TIMEOUT 600)
+drover_python_test(NAME accelerator SLOW LABEL e2e SCRIPT accelerator_test.py TIMEOUT 600)
 drover_python_test(NAME submit SLOW LABEL e2e SCRIPT submit_test.py TIMEOUT 600)
 drover_python_test(NAME run_init LABEL e2e SCRIPT run_init_test.py TIMEOUT 300)
 drover_python_test(NAME run_settings LABEL e2e SCRIPT run_settings_test.py TIMEOUT 600)

@@ -140,7 +140,8 @@ class Sdk(InstalledSdk):
         copy = os.path.join(self.dir, "project")  # nothing of the tree is near
         shutil.copytree(os.path.join(SOURCE, "examples", "plugins"), copy)
         self.build_examples(copy, self.out, cache("CMAKE_CXX_COMPILER"))
-        for name, most in (("script_driver.cpp", 150), ("slots_device.cpp", 160), ("queue_driver.cpp", 150)):
+        for name, most in (("script_driver.cpp", 150), ("slots_device.cpp", 160), ("ring_device.cpp", 200),
+                           ("queue_driver.cpp", 150)):
             with open(os.path.join(copy, name)) as f:
                 self.assertLess(f.read().count("\n"), most, name)
 

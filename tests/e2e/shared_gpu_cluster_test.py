@@ -12,14 +12,15 @@ from pathlib import Path
 from typing import Any
 
 from drover import BUILD, DEADLINE, DROVER, job, task, wait_for
+from ring_chips import install_ring
 from token_agent import TokenAgent
 
 GUIDE = (Path(__file__).resolve().parents[2] / "docs/start/shared-gpu-cluster.md").read_text()
 ACL = "acl { enabled = true }"
 
 
-def code_blocks(language: str, home: Path) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```", GUIDE.replace("/home", str(home)), re.M | re.S)
+def code_blocks(guide: str, language: str, home: Path) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", guide.replace("/home", str(home)), re.M | re.S)
 
 
 def run_name(job_id: str) -> str:
@@ -27,6 +28,9 @@ def run_name(job_id: str) -> str:
 
 
 class SharedGpuCluster(unittest.TestCase):
+    guide = GUIDE
+    visible_devices = "0,1"
+
     def setUp(self) -> None:
         server = self.server = TokenAgent(ACL, client=False)
         self.addCleanup(server.destroy)
@@ -42,21 +46,24 @@ class SharedGpuCluster(unittest.TestCase):
         wait_for("the GPUs", lambda: all(server.get(f"/v1/node/{node['ID']}")["NodeResources"]["Devices"]
                                          for node in server.get("/v1/nodes")))
         wait_for("the feature level", lambda: "raised the feature level" in server.log())
-        self.steps = code_blocks("sh", self.home)
+        self.steps = code_blocks(self.guide, "sh", self.home)
         self.variables: dict[str, str] = {}  # the IDs of the runs, by name
         self.functions = self.steps.pop(2)
 
     def start_client(self, name: str) -> TokenAgent:
-        client = TokenAgent(ACL + "\n" + code_blocks("hcl", self.home)[0], server=False,
+        client = TokenAgent(ACL + "\n" + code_blocks(self.guide, "hcl", self.home)[0], server=False,
                             servers=[f"127.0.0.1:{self.server.rpc}"])
         self.addCleanup(client.destroy)
         client.token = self.server.token
+        self.start_with_devices(client, name)
+        return client
+
+    def start_with_devices(self, client: TokenAgent, name: str) -> None:
         gpus = Path(client.dir, "gpus")
         gpus.write_text("".join(f"gpu uuid=GPU-{name}{i} name=H100 bus={i + 1} minor={i} mib=81920 used_mib=0\n"
                                 for i in range(4)))
         client.start(ready=False,
                      env={"LD_LIBRARY_PATH": f"{BUILD}/lib/drover/fake-nvml", "DROVER_FAKE_GPUS": str(gpus)})
-        return client
 
     def shell(self, script: str) -> str:
         env = self.server.env | {"DROVER_ADDR": self.server.address, "DROVER_TOKEN": self.server.token,
@@ -105,7 +112,7 @@ class SharedGpuCluster(unittest.TestCase):
 
     def run_as_alice(self) -> None:
         output = self.next_step()
-        self.assertRegex(output, rf"^user 2001 in {self.home}/alice with 0,1\n$")
+        self.assertRegex(output, rf"^user 2001 in {self.home}/alice with {self.visible_devices}\n$")
         written = self.home / "alice/hello.txt"
         self.assertEqual((written.read_text(), written.stat().st_uid), (output, 2001))
 
@@ -114,7 +121,7 @@ class SharedGpuCluster(unittest.TestCase):
         self.next_step()
         self.wait_only_running(pretrain=2)
         for line in self.shell("alice quota status vision").splitlines()[-4:-2]:
-            self.assertIn(f"\n    {line}\n", GUIDE)
+            self.assertIn(line.split(), [shown.split() for shown in self.guide.splitlines()])
         wait_for("a running job is charged", lambda: self.gpu_seconds().get("pretrain"))
         self.next_step()
         self.wait_only_running(finetune=1)
@@ -182,6 +189,23 @@ class SharedGpuCluster(unittest.TestCase):
             limit = {"Region": "global", "RegionLimit": {"CPU": 100}, "Guaranteed": guaranteed}
             spec = json.dumps({"Name": "bad", "Limits": [limit]})
             self.assertIn(message, self.server.cli("quota", "apply", "-json", "-", stdin=spec, ok=False).stderr)
+
+
+class SharedAcceleratorCluster(SharedGpuCluster):
+    """The same guide, with chips of the example plugin in place of the GPUs."""
+    guide = re.sub(r"-gpus (\d)", r"-device npu:\1", GUIDE).replace("nvidia/gpu", "example/npu").replace(
+        "$CUDA_VISIBLE_DEVICES", "$RING_VISIBLE_DEVICES")
+    visible_devices = "chip0,chip1"
+
+    def start_with_devices(self, client: TokenAgent, name: str) -> None:
+        install_ring(client, 4)
+        client.start(ready=False)
+
+    def run_as_alice(self) -> None:
+        super().run_as_alice()
+        self.assertEqual(self.shell("alice slurm srun --gres=npu:r1:1 printenv RING_VISIBLE_DEVICES"), "chip0\n")
+        self.assertIn("a device type of this cluster: gpu, npu",
+                      self.shell("alice slurm sbatch --gres=lscratch:1 --wrap=true 2>&1 || true"))
 
 
 if __name__ == "__main__":

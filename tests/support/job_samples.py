@@ -40,7 +40,7 @@ FIELDS: Overrides = {
     "ParameterizedJobConfig": {"Payload": "required"},
     "PeriodicConfig": {"Specs": ["@yearly"], "SpecType": "cron", "TimeZone": "Europe/Paris", "Spec": OMIT},
     "Port": {"Label": "portlabel", **omit("Value", "IgnoreCollision")},
-    "RequestedDevice": {"Name": "gpu", "Memory": OMIT, "Otherwise": [{"Name": "fpga", "Count": 2}],
+    "RequestedDevice": {"Name": "gpu", **omit("Memory", "Config"), "Otherwise": [{"Name": "fpga", "Count": 2}],
                         "Constraints": [DEVICE_MATCH], "Affinities": [{**DEVICE_MATCH, "Weight": 7}]},
     "ReschedulePolicy": {"DelayFunction": "constant", "Interval": 10 * MINUTE, "Unlimited": False},
     "Resources": {"MemoryMB": 70, "MemoryMaxMB": 700, **omit("Cores", "DiskMB", "Networks", "IOPS")},

@@ -8,6 +8,7 @@
 #include "agent/task/hooks/hook.h"
 #include "base/strings.h"
 #include "fingerprint/rdma.h"
+#include "model/device_model.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -122,7 +123,8 @@ void add_rdma_adapters(TaskContext& context, const model::AllocatedTaskResources
         return;
     std::vector<std::string> cards;
     for (const auto& given : allocated.devices())
-        if (given.type() == "gpu") cards.insert(cards.end(), given.cards().begin(), given.cards().end());
+        if (model::is_accelerator(given))
+            cards.insert(cards.end(), given.cards().begin(), given.cards().end());
     sdk::DeviceReservation adapters;
     for (const auto& file : fingerprint::rdma_files_for(cards, *context.node, *context.client))
         adapters.devices.push_back({file, file, "rw"});
@@ -157,11 +159,13 @@ Status devices_hook(TaskContext& context, const ReserveDevices& reserve) {
     const auto found = tasks.find(context.task->name());
     if (found == tasks.end()) return {};
     hide_gpus(context, found->second);
+    const auto& alloc = *context.alloc;
+    const sdk::DeviceClaim task{alloc.id(), context.task->name(), alloc.namespace_(), alloc.job_id(), {}};
     for (const auto& given : found->second.devices()) {
         const std::string what =
             fmt::format("failed to reserve device {}/{}/{} [{}]", given.vendor(), given.type(), given.name(),
                         join({given.device_ids().begin(), given.device_ids().end()}, ", "));
-        auto reserved = reserve(given);
+        auto reserved = reserve(given, task);
         if (!reserved) return Status(std::move(reserved).error().context(what));
         // A task that sees the machine's files finds them there without a mount.
         const bool isolated = context.capabilities.fs_isolation != sdk::FsIsolation::None;

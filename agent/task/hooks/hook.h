@@ -46,7 +46,8 @@ class LogCollector;
 constexpr std::string_view kTaskLog = "client.alloc_runner.task_runner";
 
 // Blocks on the device plugin.
-using ReserveDevices = std::function<Result<sdk::DeviceReservation>(const model::AllocatedDeviceResource&)>;
+using ReserveDevices = std::function<Result<sdk::DeviceReservation>(const model::AllocatedDeviceResource&,
+                                                                    const sdk::DeviceClaim& task)>;
 
 // All a hook sees. The messages are shared and const; `config` and `env` are the results.
 struct TaskContext {

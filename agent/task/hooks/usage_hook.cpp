@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Each report is a write on the servers, so reports become rarer as the task gets older.
-#include "agent/devices/gpu_statistic.h"
 #include "agent/task/hooks/init_hook.h"
 #include "agent/task/hooks/init_setup.h"
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/device_model.h"
 #include "model/run_usage.h"
 #include "proto/client/state.pb.h"
 
@@ -42,7 +42,7 @@ class UsageHook final : public LifecycleHook, public std::enable_shared_from_thi
         const auto& tasks = context.alloc->allocated_resources().tasks();
         if (const auto own = tasks.find(context.task->name()); own != tasks.end() && devices_)
             for (const auto& given : own->second.devices())
-                if (given.type() == "gpu") sample_gpus(given);
+                if (model::is_accelerator(given)) sample_gpus(given);
         sample_later();
         if (mono_now() < report_at_) return;
         interval_ = std::min(2 * interval_, kUsageReportNsMax);
@@ -55,13 +55,13 @@ class UsageHook final : public LifecycleHook, public std::enable_shared_from_thi
         for (const auto& group : devices_())
             for (const auto& id : given.device_ids()) {
                 const auto found = group.instance_stats().find(id);
-                if (found == group.instance_stats().end()) continue;
-                const auto percent = gpu_statistic(found->second, kGpuPercentStatistic);
+                if (found == group.instance_stats().end() || group.vendor() != given.vendor()) continue;
+                const auto usage = model::usage_of(found->second);
                 auto& gpu = *now.add_gpus();
                 gpu.set_id(id);
-                gpu.set_samples(percent ? 1 : 0);
-                gpu.set_mean_utilization(static_cast<double>(percent.value_or(0)));
-                gpu.set_peak_memory_mb(gpu_statistic(found->second, kGpuMemoryStatistic).value_or(0));
+                gpu.set_samples(usage.has_percent() ? 1 : 0);
+                gpu.set_mean_utilization(static_cast<double>(usage.percent()));
+                gpu.set_peak_memory_mb(usage.memory_mb());
             }
         model::add_run_usage(unreported_, now);
     }

@@ -84,12 +84,25 @@ std::set<std::string> gpus_of_tasks() {
     for (const auto& pid : list_dir("/proc").value_or(std::vector<std::string>())) {
         if (!parse_uint(pid)) continue;
         for (const auto& variable : split(read_file("/proc/" + pid + "/environ").value_or(""), '\0'))
-            if (variable.starts_with("NVIDIA_VISIBLE_DEVICES=") ||
-                variable.starts_with("ROCR_VISIBLE_DEVICES="))
+            if (variable.substr(0, variable.find('=')).ends_with("_VISIBLE_DEVICES"))
                 for (auto& id : split(variable.substr(variable.find('=') + 1), ','))
                     ids.insert(std::move(id));
     }
     return ids;
+}
+
+bool works_alone(const model::NodeDeviceResource& group, const model::NodeDevice& device) {
+    return group.valid_sets().connected() ||
+           std::ranges::any_of(group.valid_sets().listed(), [&](const auto& set) {
+               return set.values_size() == 1 && set.values(0) == device.id();
+           });
+}
+
+std::string gpu_advice(const model::NodeDeviceResource& group) {
+    if (group.vendor() != "nvidia" && group.vendor() != "amd")
+        return fmt::format("Run `drover plugin check` on plugin {}, or send this report to its authors.",
+                           group.plugin());
+    return fmt::format("See docs/reference/devices/{}.md, or attach this report to a bug.", group.vendor());
 }
 
 struct GpuTrials {
@@ -106,6 +119,7 @@ struct GpuTrials {
         given.set_type(group.type());
         given.set_name(group.name());
         given.add_device_ids(id);
+        given.set_plugin(group.plugin());
         DROVER_TRY(const auto reserved, devices.reserve(given).context("reserve it"));
         DROVER_TRY(const auto driver, plugins.driver(driver_name));
         return run_trial_task(host, *driver, options.state_dir, options.cgroup_parent,
@@ -113,10 +127,14 @@ struct GpuTrials {
     }
 
     void check(const model::NodeDeviceResource& group, const model::NodeDevice& gpu) const {
-        const auto name = fmt::format("{} ({}, {})", gpu.id(), group.name(), gpu.locality().pci_bus_id());
+        const auto& address = gpu.locality().pci_bus_id();
+        const auto name =
+            fmt::format("{} ({}{}{})", gpu.id(), group.name(), address.empty() ? "" : ", ", address);
         if (!gpu.healthy()) return report.note("gpus", name + " was not tested, because it is unhealthy");
         if (gpus_of_tasks().contains(gpu.id()))
             return report.note("gpus", name + " was not tested, because a task has it");
+        if (group.has_valid_sets() && !works_alone(group, gpu))
+            return report.note("gpus", name + " was not tested, because it works only with others");
         for (const char* driver : {"exec", "oci"}) {
             const auto subject = fmt::format("{} under {}: ", name, driver);
             if (const auto found = plugins.driver(driver); !found || !(*found)->status().healthy)
@@ -128,10 +146,7 @@ struct GpuTrials {
                     Severity::Warning, "gpus", subject + "not tested: " + ran.error().message(),
                     "Install skopeo, and let /etc/containers/policy.json accept docker-archive images.");
             else
-                report.problem(
-                    Severity::Error, "gpus", subject + ran.error().message(),
-                    fmt::format("See docs/reference/devices/{}.md, or attach this report to a bug.",
-                                group.vendor()));
+                report.problem(Severity::Error, "gpus", subject + ran.error().message(), gpu_advice(group));
         }
     }
 };
@@ -148,11 +163,12 @@ void try_gpus(const Host& host, agent::PluginHost& plugins, const agent::PluginH
     ::uname(&system);
     report.note("gpus", fmt::format("drover {} on Linux {} ({})\n{}", kVersion, system.release,
                                     system.machine, device_attributes(groups)));
-    if (std::ranges::count(groups, "gpu", &model::NodeDeviceResource::type) == 0)
-        report.problem(Severity::Error, "gpus", "no plugin found a GPU", "See the devices check below.");
+    if (std::ranges::none_of(groups, [](const auto& group) { return model::is_accelerator(group); }))
+        report.problem(Severity::Error, "gpus", "no plugin found a GPU or other accelerator",
+                       "See the devices check below.");
     for (const auto& group : groups)
         for (const auto& gpu : group.instances())
-            if (group.type() == "gpu" && !DeferredSignals::is_pending()) trials.check(group, gpu);
+            if (model::is_accelerator(group) && !DeferredSignals::is_pending()) trials.check(group, gpu);
 }
 
 }  // namespace drover::cli::doctor

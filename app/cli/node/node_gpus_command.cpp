@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "model/device_model.h"
 #include "model/status.h"
 #include "proto/cluster/health.pb.h"
 
@@ -31,9 +32,9 @@ Result<std::map<std::string, GpuCounts>> count_gpus(api::Client& client, const c
     // This covers the namespaces that the token cannot read, too.
     cluster::ClusterUtilization utilization;
     DROVER_CHECK(client.get_message("/v1/utilization", utilization, {{"gpus", "true"}}));
-    std::set<std::pair<std::string, std::string>> used;
+    std::set<std::tuple<std::string, std::string, std::string>> used;
     for (const auto& gpu : utilization.gpus())
-        if (gpu.reserved() > 0) used.emplace(gpu.node_id(), gpu.id());
+        if (gpu.reserved() > 0) used.emplace(gpu.node_id(), gpu.model_name(), gpu.id());
     std::set<std::string> closed;
     for (const auto& problem : health.problems())
         if (problem.kind() == "node-check-failing") closed.insert(problem.node_id());
@@ -41,9 +42,10 @@ Result<std::map<std::string, GpuCounts>> count_gpus(api::Client& client, const c
     for (const auto& node : nodes)
         for (const auto& group : node.node_resources().devices())
             for (const auto& gpu : group.instances())
-                if (group.type() == "gpu")
-                    models[group.vendor() + "/gpu/" + group.name()].add(
-                        node, gpu, used.contains({node.id(), gpu.id()}), closed.contains(node.id()));
+                if (model::is_accelerator(group))
+                    models[model::group_name(group)].add(node, gpu,
+                                                         used.contains({node.id(), group.name(), gpu.id()}),
+                                                         closed.contains(node.id()));
     return models;
 }
 
@@ -70,10 +72,10 @@ int node_gpus(Invocation& in) {
 
 std::vector<Command> node_gpus_commands() {
     return {{.name = "node gpus",
-             .synopsis = "Counts the cluster's GPUs by model",
+             .synopsis = "Counts the cluster's GPUs and other accelerators by model",
              .usage = "[options]",
              .description =
-                 "A GPU is used if a task has any share of it. It is offline if its node is down, "
+                 "A GPU is used if a task has any share or part of it. It is offline if its node is down, "
                  "or if it is free on a node that is ineligible or fails its check. While work waits "
                  "for GPUs, a warning names each job that has left its GPUs idle for 30 minutes.",
              .flags = {},

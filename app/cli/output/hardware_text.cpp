@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "cli/output/format.h"
 #include "fingerprint/detector.h"
+#include "model/device_model.h"
 #include "model/devices.h"
 #include "model/status.h"
 
@@ -26,9 +27,7 @@ std::map<std::string, int64_t> gpu_percents(const DeviceStatsList& stats) {
     std::map<std::string, int64_t> percents;
     for (const auto& group : stats)
         for (const auto& [id, gpu] : group.instance_stats())
-            if (const auto found = gpu.stats().attributes().find("GPU utilization");
-                found != gpu.stats().attributes().end())
-                percents[id] = found->second.int_numerator_val();
+            if (const auto usage = model::usage_of(gpu); usage.has_percent()) percents[id] = usage.percent();
     return percents;
 }
 
@@ -168,6 +167,9 @@ std::string device_holders_table(const model::Node& node, const std::vector<mode
         Row row = {fmt::format("{}[{}]", use.group(), device.id()),
                    in_use.contains(device.id()) ? "another namespace" : "-", "-",
                    device.healthy() ? "healthy" : "unhealthy: " + device.health_description()};
+        if (use.excluded())
+            row[1] = device.parent().empty() ? "(in parts)" : "(with " + device.parent() + ")";
+        if (device.healthy() && !device.state().empty()) row[3] += ", " + device.state();
         if (use.holders().empty()) rows.push_back(row);
         for (const auto& one : use.holders()) {
             row[1] = holder_text(one.job_id(), one.task(), one.alloc_id());
@@ -191,9 +193,10 @@ std::pair<std::string, std::string> gpu_usage_summary(const DeviceStatsList& sta
     uint64_t used = 0, size = 0;
     for (const auto& group : stats)
         for (const auto& [id, gpu] : group.instance_stats()) {
-            if (group.type() != "gpu" || gpu.summary().unit() != "MiB") continue;
-            used += static_cast<uint64_t>(gpu.summary().int_numerator_val());
-            size += static_cast<uint64_t>(gpu.summary().int_denominator_val());
+            if (!model::is_accelerator(group)) continue;
+            const auto usage = model::usage_of(gpu);
+            used += static_cast<uint64_t>(usage.memory_mb());
+            size += static_cast<uint64_t>(usage.total_memory_mb());
         }
     return {percents.empty() ? "-" : fmt::format("{:.0f}", sum / static_cast<double>(percents.size())),
             size == 0 ? "-" : format_bytes(used << 20) + "/" + format_bytes(size << 20)};

@@ -17,6 +17,7 @@
 #include "cli/submit/run_submission.h"
 #include "cli/submit/workspace.h"
 #include "drover/signals.h"
+#include "model/device_model.h"
 #include "proto/model/node.pb.h"
 
 namespace drover::cli::slurm {
@@ -81,7 +82,7 @@ Status read_placement(const Call& call, JobRequest& job) {
 std::vector<NodeSize> node_sizes(JobRequest& job) {
     const auto nodes = get_list<model::NodeListStub>(job.client, "/v1/nodes", {{"resources", "true"}});
     if (!nodes) return {};
-    const RE2 model(gpu_model_pattern(job.spec));
+    const RE2 pattern(model_pattern(job.spec.gpu_model));
     std::vector<NodeSize> sizes;
     for (const auto& node : *nodes) {
         if (node.node_pool() != job.spec.pool && job.spec.pool != "all") continue;
@@ -90,7 +91,7 @@ std::vector<NodeSize> node_sizes(JobRequest& job) {
             has.cpu().reservable_cpu_cores_size(), 0,
             has.memory().memory_mb() - static_cast<int64_t>(node.reserved_resources().memory().memory_mb())});
         for (const auto& group : has.devices())
-            if (group.type() == "gpu" && RE2::PartialMatch(group.name(), model))
+            if (group.type() == model::kGpuType && RE2::PartialMatch(group.name(), pattern))
                 size.gpus = std::max<int64_t>(size.gpus, group.instances_size());
     }
     return sizes;
@@ -135,6 +136,21 @@ void describe_shape(const Options& options, const JobShape& shape, RunSpec& spec
     env["SLURM_JOB_GPUS"] = gpu_indexes(shape.node.gpus);
 }
 
+// Refuses a resource that only Slurm sites have, such as lscratch, for which the job would wait for ever.
+Status check_generic_resources(const Options& options, JobRequest& job) {
+    if (job.spec.devices.empty()) return {};
+    const auto nodes = get_list<model::NodeListStub>(job.client, "/v1/nodes", {{"resources", "true"}});
+    if (!nodes) return {};
+    std::set<std::string> types = {std::string(model::kGpuType)};
+    for (const auto& node : *nodes)
+        for (const auto& group : node.node_resources().devices()) types.insert(group.type());
+    for (const auto& device : job.spec.devices)
+        if (!types.contains(device.name))
+            return options.invalid("gres",
+                                   fmt::format("a device type of this cluster: {}", fmt::join(types, ", ")));
+    return {};
+}
+
 Status read_resources(const Call& call, JobRequest& job) {
     auto& spec = job.spec;
     const auto& options = call.options;
@@ -150,6 +166,9 @@ Status read_resources(const Call& call, JobRequest& job) {
     spec.preferred_topology = topology.preferred;
     spec.cores = spec.on_host ? 0 : shape.node.cpus;
     spec.gpus = shape.node.gpus;
+    for (const auto& other : counts.other_devices)
+        spec.devices.push_back({other.type, other.model, other.count});
+    DROVER_CHECK(check_generic_resources(options, job));
     require_compute_cards(job.client, job.ns, spec);
     if (options.has("exclusive"))
         call.warn(

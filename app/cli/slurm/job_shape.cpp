@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/strings.h"
+#include "model/device_model.h"
 
 namespace drover::cli::slurm {
 namespace {
@@ -16,13 +17,33 @@ Result<int64_t> gpu_count(const Options& options, const std::string& name, std::
     auto text = to_lower(options.text(name, "none"));
     if (text == "none") return 0;
     std::string type, count;
-    const char* pattern = name == "gres" ? R"((?:gres[:/])?gpu(?::([\w.+-]+))??(?::(\d{1,5}))?)"
-                                         : R"((?:([\w.+-]+):)?(\d{1,5}))";
-    if (!RE2::FullMatch(text, pattern, &type, &count))
-        return options.invalid(
-            name, name == "gres" ? "GPUs, as in gpu:2 or gpu:a100:2" : "a count, as in 2 or a100:2");
+    if (!RE2::FullMatch(text, R"((?:([\w.+-]+):)?(\d{1,5}))", &type, &count))
+        return options.invalid(name, "a count, as in 2 or a100:2");
     if (!type.empty()) model = type;
     return parse_int(count).value_or(1);
+}
+
+Status read_gres(const Options& options, Counts& c) {
+    const auto text = to_lower(options.text("gres", "none"));
+    if (text == "none") return {};
+    std::set<std::string> types;
+    for (const auto& item : text.empty() ? std::vector<std::string>(1) : split(text, ',')) {
+        Counts::Resource one;
+        std::string count;
+        if (!RE2::FullMatch(item, R"((?:gres[:/])?([a-z][\w.-]*)(?::([\w.+-]+))??(?::(\d{1,5}))?)", &one.type,
+                            &one.model, &count) ||
+            !types.insert(one.type).second)
+            return options.invalid("gres",
+                                   "devices of different types, as in gpu:2, gpu:a100:2 or gpu:1,fpga:1");
+        one.count = parse_int(count).value_or(1);
+        if (one.type == model::kGpuType) {
+            c.gpus_per_node = std::max(c.gpus_per_node, one.count);
+            if (!one.model.empty()) c.gpu_model = one.model;
+        } else if (one.count > 0) {
+            c.other_devices.push_back(std::move(one));
+        }
+    }
+    return {};
 }
 
 JobShape shape_on(const Counts& c, int64_t nodes) {
@@ -57,8 +78,7 @@ Result<Counts> read_counts(const Options& options) {
     DROVER_TRY(c.gpus, gpu_count(options, "gpus", c.gpu_model));
     DROVER_TRY(c.gpus_per_task, gpu_count(options, "gpus-per-task", c.gpu_model));
     DROVER_TRY(c.gpus_per_node, gpu_count(options, "gpus-per-node", c.gpu_model));
-    DROVER_TRY(const int64_t gres, gpu_count(options, "gres", c.gpu_model));
-    c.gpus_per_node = std::max(c.gpus_per_node, gres);
+    DROVER_CHECK(read_gres(options, c));
     DROVER_TRY(const auto listed, expand_host_list(options.text("nodelist")));
     if (c.nodes == 0) c.nodes = std::ssize(listed);
     if (c.nodes == 0 && c.tasks_per_node > 0) c.nodes = divide_up(c.tasks, c.tasks_per_node);

@@ -11,6 +11,11 @@ struct Counts {
     int64_t cpus_per_task = 0, cpus_per_gpu = 0, min_cpus = 0;
     int64_t gpus = 0, gpus_per_node = 0, gpus_per_task = 0;
     std::string gpu_model;
+    struct Resource {  // an item of --gres
+        std::string type, model;
+        int64_t count = 0;
+    };
+    std::vector<Resource> other_devices;  // of each node
 };
 Result<Counts> read_counts(const Options& options);
 

@@ -16,7 +16,9 @@ std::span<const OptionRow> option_table() {
          "minimum. At most 128 nodes."},
         {kJob, "cpus-per-gpu= ntasks-per-gpu= mincpus=", AtSubmission, ""},
         {kJob, "gres= gpus,G= gpus-per-node= gpus-per-task=", Applied,
-         "Only GPUs. A type, as in gpu:a100:2, is a word of the model's name."},
+         "--gres takes any device type. A type, as in gpu:a100:2, is a word of the model's name. Steps "
+         "divide "
+         "only GPUs."},
         {kJob, "mem= mem-per-cpu= mem-per-gpu=", AtSubmission,
          "Default: 8G for each GPU, or else 1G for each CPU. --mem=0 is 90% of the smallest suitable node."},
         {kJob, "tmp=", AtSubmission, "The size of the job's own files, including /tmp."},

@@ -7,6 +7,7 @@
 #include "cli/slurm/columns.h"
 #include "cli/slurm/commands.h"
 #include "cli/submit/run_submission.h"
+#include "model/device_model.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli::slurm {
@@ -57,9 +58,9 @@ std::string gres_text(const model::NodeListStub& node) {
         const auto words = split(replace_all(to_lower(group.name()), "-", " "), ' ');
         const auto type = std::ranges::find_if(
             words, [](const auto& word) { return word.find_first_of("0123456789") != std::string::npos; });
-        if (group.type() == "gpu")
-            parts.push_back(
-                fmt::format("gpu:{}{}", type == words.end() ? "" : *type + ":", group.instances_size()));
+        if (model::is_accelerator(group))
+            parts.push_back(fmt::format("{}:{}{}", group.type(), type == words.end() ? "" : *type + ":",
+                                        group.instances_size()));
     }
     return parts.empty() ? "(null)" : join(parts, ",");
 }

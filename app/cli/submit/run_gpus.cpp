@@ -5,12 +5,26 @@
 
 #include "base/strings.h"
 #include "cli/framework/support.h"
+#include "model/device_model.h"
 
 namespace drover::cli {
+namespace {
+
+bool is_whole_match(const RunSpec::Device& wanted, const model::NodeDeviceResource& group) {
+    const bool is_named = wanted.name == group.type() || wanted.name == group.vendor() + "/" + group.type();
+    return is_named && !group.attributes().contains("kind") && group.name() != "unknown" &&
+           RE2::PartialMatch(group.name(), model_pattern(wanted.model));
+}
+
+}  // namespace
+
+RunSpec::Device gpu_request(const RunSpec& spec) {
+    return {std::string(model::kGpuType), spec.gpu_model, spec.gpus, spec.whole_gpus};
+}
 
 // Whole words, so that A10 does not match A100.
-std::string gpu_model_pattern(const RunSpec& spec) {
-    const auto pattern = fmt::format(R"((?i)\b\Q{}\E\b)", spec.gpu_model);
+std::string model_pattern(const std::string& words) {
+    const auto pattern = fmt::format(R"((?i)\b\Q{}\E\b)", words);
     // Slurm's types have no spaces, as in rtx_4090.
     return replace_all(pattern, "_", R"(\E[ _-]\Q)");
 }
@@ -28,10 +42,9 @@ std::string gpu_indexes(int64_t count) {
 
 void require_compute_cards(api::Client& client, const model::Namespace& ns, RunSpec& spec) {
     constexpr int64_t kDisplayCardMbMax = 2048;
-    if (spec.gpus == 0) return;
+    if (spec.gpus == 0 && spec.devices.empty()) return;
     const auto nodes = get_list<model::NodeListStub>(client, "/v1/nodes", {{"resources", "true"}});
     if (!nodes) return;
-    const RE2 pattern(gpu_model_pattern(spec));
     const auto& pool = spec.pool.empty() ? ns.node_pool_configuration().default_() : spec.pool;
     bool has_small = false, has_large = false;
     for (const auto& node : *nodes) {
@@ -41,8 +54,9 @@ void require_compute_cards(api::Client& client, const model::Namespace& ns, RunS
         for (const auto& group : node.node_resources().devices()) {
             const auto& attributes = group.attributes();
             const int64_t memory_mb = attributes.contains("memory") ? attributes.at("memory").int_() : 0;
-            if (group.type() != "gpu" || attributes.contains("kind") || group.name() == "unknown" ||
-                !RE2::PartialMatch(group.name(), pattern) || memory_mb < least_gpu_memory_mb(spec))
+            for (auto& device : spec.devices) device.whole = device.whole || is_whole_match(device, group);
+            if (spec.gpus == 0 || !is_whole_match(gpu_request(spec), group) ||
+                memory_mb < least_gpu_memory_mb(spec))
                 continue;
             spec.whole_gpus = true;
             if (memory_mb > 0) (memory_mb <= kDisplayCardMbMax ? has_small : has_large) = true;
@@ -55,7 +69,7 @@ std::string describe_given_gpus(const model::Allocation& alloc) {
     std::vector<std::string> parts;
     for (const auto& [name, task] : alloc.allocated_resources().tasks())
         for (const auto& given : task.devices())
-            if (given.type() == "gpu")
+            if (model::is_accelerator(given))
                 parts.push_back(fmt::format("{} x {}", given.device_ids_size(), given.name()));
     return join(parts, ", ");
 }

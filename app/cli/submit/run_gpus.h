@@ -6,15 +6,16 @@
 
 namespace drover::cli {
 
-std::string gpu_model_pattern(const RunSpec& spec);  // a regular expression
+std::string model_pattern(const std::string& words);  // a regular expression
+RunSpec::Device gpu_request(const RunSpec& spec);
 int64_t least_gpu_memory_mb(const RunSpec& spec);
 std::string gpu_indexes(int64_t count);  // "0,1,..."
 
-// Confines the run to whole compute cards, if its node pool has one that suits it and the token may list
-// nodes.
+// Confines the run to whole compute cards and devices, if its node pool has one that suits it and the token
+// may list nodes.
 void require_compute_cards(api::Client& client, const model::Namespace& ns, RunSpec& spec);
 
-// Returns text such as "2 x NVIDIA H100", or "" if the allocation has no GPU.
+// Returns text such as "2 x NVIDIA H100", or "" if the allocation has no accelerator.
 std::string describe_given_gpus(const model::Allocation& alloc);
 
 }  // namespace drover::cli

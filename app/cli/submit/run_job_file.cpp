@@ -111,26 +111,26 @@ std::string run_script_block(const RunSpec::Script& script) {
                                 literal_field("local/" + script.path), delimiter, hcl::quote(script.text)));
 }
 
-std::string run_device_block(const RunSpec& spec) {
-    auto out = fmt::format("count = {}\n", spec.gpus);
+std::string run_device_block(const RunSpec::Device& device, int64_t least_memory_mb) {
+    auto out = fmt::format("count = {}\n", device.count);
     const auto constrain = [&](std::string_view attribute, std::string_view operand,
                                const std::string& value) {
         out += hcl_block("constraint",
                          fmt::format("attribute = \"${{device.{}}}\"\noperator = \"{}\"\n{}", attribute,
                                      operand, value.empty() ? "" : "value = " + hcl::quote(value) + "\n"));
     };
-    if (spec.whole_gpus) constrain("attr.kind", "is_not_set", "");
-    if (!spec.gpu_model.empty()) constrain("model", "regexp", gpu_model_pattern(spec));
-    if (spec.gpu_memory_mb > 0)
-        constrain("attr.memory", ">=", fmt::format("{} MiB", least_gpu_memory_mb(spec)));
-    return hcl_block(R"(device "gpu")", out);
+    if (device.whole) constrain("attr.kind", "is_not_set", "");
+    if (!device.model.empty()) constrain("model", "regexp", model_pattern(device.model));
+    if (least_memory_mb > 0) constrain("attr.memory", ">=", fmt::format("{} MiB", least_memory_mb));
+    return hcl_block("device " + hcl::quote(device.name), out);
 }
 
 std::string run_resources_block(const RunSpec& spec) {
     auto out = spec.cores > 0 ? fmt::format("cores = {}\n", spec.cores)
                               : fmt::format("cpu = {}\n", kDefaultCpuMhz * std::max<int64_t>(1, spec.gpus));
     out += fmt::format("memory = {}\n", spec.memory_mb);
-    if (spec.gpus > 0) out += run_device_block(spec);
+    if (spec.gpus > 0) out += run_device_block(gpu_request(spec), least_gpu_memory_mb(spec));
+    for (const auto& device : spec.devices) out += run_device_block(device, 0);
     return hcl_block("resources", out);
 }
 

@@ -89,8 +89,24 @@ Status read_gpu_flags(const Invocation& in, RunSpec& spec) {
     return Error(Code::InvalidArgument, "-gpu-model and -gpu-memory need -gpus");
 }
 
+Status read_device_flags(const Invocation& in, RunSpec& spec) {
+    for (const auto& wanted : in.list("device")) {
+        const size_t colon = wanted.rfind(':');
+        const auto name = wanted.substr(0, colon);
+        const int64_t count =
+            colon == std::string::npos ? 1 : parse_int(wanted.substr(colon + 1)).value_or(0);
+        if (name.empty() || count < 1 || count > kFlagCountMax)
+            return invalid_flag(
+                "device", wanted,
+                "a type, vendor/type or vendor/type/model and a positive count, such as neuron:2");
+        spec.devices.push_back({name, "", count});
+    }
+    return {};
+}
+
 Status read_resource_flags(const Invocation& in, RunSpec& spec) {
     DROVER_CHECK(read_gpu_flags(in, spec));
+    DROVER_CHECK(read_device_flags(in, spec));
     DROVER_TRY(spec.cores, count_flag(in, "cpus", 1));
     DROVER_TRY(spec.nodes, count_flag(in, "nodes", 1));
     DROVER_TRY(spec.retries, count_flag(in, "retries", 0));
@@ -306,6 +322,9 @@ std::vector<Flag> run_spec_flags() {
          "Assign a port, which the command finds in PORT, and forward this local port to it while attached."},
         {"cpus", kInt, "The CPU cores to reserve on each node. Default: a share of the unreserved cores."},
         {"detach", kBool, "Print the run's ID and return."},
+        {"device", kList,
+         "Devices on each node, as NAME:COUNT. The name is a type, vendor/type or vendor/type/model, as in "
+         "neuron:2."},
         {"env", kList, "Set a variable with NAME=VALUE, or copy it from this shell with NAME."},
         {"gpu-memory", kText, "The least memory of each GPU, such as 40G."},
         {"gpu-model", kText, "Words that the GPU's model name must contain, such as H100."},

@@ -39,7 +39,14 @@ struct RunSpec {
     std::string gpu_model;  // words of the name, in lower case
     int64_t gpu_memory_mb = 0;
     bool whole_gpus = false;  // excludes partitions and integrated GPUs
-    int64_t cores = 0;        // 0: a share of the node's unreserved cores
+    struct Device {
+        std::string name;   // as in a `device` block
+        std::string model;  // words of the name, in lower case
+        int64_t count = 0;
+        bool whole = false;  // excludes parts of a device
+    };
+    std::vector<Device> devices;  // besides the GPUs
+    int64_t cores = 0;            // 0: a share of the node's unreserved cores
     int64_t memory_mb = 0;
     int64_t disk_mb = 0;        // 0: the namespace's default
     int64_t time_limit_ns = 0;  // 0: the namespace's default

@@ -139,7 +139,7 @@ int stay_attached(Streams& io, api::Client& client, const RunSpec& spec, const I
     // The output of steps passes through rank 0.
     const bool only_first = spec.init.steps() && spec.nodes > 0 && !spec.session;
     RunWatcher watcher(io, client, {spec.id, std::vector<int64_t>(only_first ? 1 : 0)});
-    if (spec.gpus > 0 && !spec.init.steps()) watcher.announce_gpus();
+    if ((spec.gpus > 0 || !spec.devices.empty()) && !spec.init.steps()) watcher.announce_gpus();
     // Ctrl-C also ends the rest of a pipeline, and Streams::out exits on a broken pipe.
     Streams output = io;
     output.out = [&](std::string_view text) {

@@ -4,6 +4,7 @@
 #include <numeric>
 #include <set>
 
+#include "model/device_model.h"
 #include "simulator/replay/cluster.h"
 #include "simulator/replay/limits.h"
 
@@ -29,7 +30,7 @@ double as_hours(int64_t ns) {
 int64_t guaranteed_gpus(const model::QuotaSpec& quota) {
     for (const auto& limit : quota.limits())
         for (const auto& device : limit.guaranteed().devices())
-            if (device.name() == "gpu" || device.name() == "nvidia/gpu")
+            if (model::requested_type(device) == model::kGpuType)
                 return static_cast<int64_t>(std::min<uint64_t>(device.count(), kNodesMax * kNodeGpusMax));
     return 0;
 }

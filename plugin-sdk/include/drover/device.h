@@ -25,8 +25,14 @@
 
 namespace drover::sdk {
 
+enum class DeviceState : uint8_t {
+    Ready,
+    Resetting,  // tasks get it only if no other suits them, and prepare_devices() must then wait for it
+    Absent,     // implies unhealthy
+};
+
 struct Device {
-    std::string id;  // unique in its group and lasting: a scheduler hands it out by this name
+    std::string id;  // unique in the plugin, and stable: with the plugin's name, it identifies the device
     bool healthy = true;             // false ends the tasks that have it, and drover places them anew
     std::string health_description;  // why not
     std::string pci_bus_id;          // "0000:03:00.0", "" when it has none: where it is in the topology
@@ -37,6 +43,10 @@ struct Device {
     std::map<std::string, uint32_t> links = {};
     bool draining = false;  // if unhealthy: the device gets no new tasks, but running ones may finish
     bool evacuate = false;  // if draining: services, which never finish, move to other devices
+    // The ID of the device that this is a part of, which has no parent itself and need not be listed. A task
+    // that holds either excludes all others from the other.
+    std::string parent = {};
+    DeviceState state = DeviceState::Ready;
     friend bool operator==(const Device&, const Device&) = default;
 };
 
@@ -46,6 +56,7 @@ struct DeviceSharing {
     int64_t replicas = 0;   // so many tasks that do not say what they need; 0: one
     int64_t memory_mb = 0;  // of each device, for tasks that ask for a part of it; 0: not shared by memory
     bool enforced = false;  // reserve_share() sees to it that a task cannot use more than its share
+    bool between_namespaces = false;  // tasks on one device can neither read nor disturb each other
     friend bool operator==(const DeviceSharing&, const DeviceSharing&) = default;
 };
 
@@ -56,6 +67,20 @@ struct DeviceShare {
     friend bool operator==(const DeviceShare&, const DeviceShare&) = default;
 };
 
+enum class DeviceClass : uint8_t {
+    Unspecified,  // an accelerator if its type is "gpu"; otherwise not one, and shared between namespaces
+    Accelerator,  // charged, queued, monitored and listed as GPUs are
+    Other,
+};
+
+// The sets of a group's devices that one request may get. By default all are valid. Use at most one member.
+struct DeviceSets {
+    static constexpr size_t kListedIdsMax = 4096;       // in all sets together
+    bool connected = false;                             // by Device::links, or by a link group without any
+    std::vector<std::vector<std::string>> listed = {};  // IDs; list single devices too if they work alone
+    friend bool operator==(const DeviceSets&, const DeviceSets&) = default;
+};
+
 // Devices that are alike. A job asks for "type", "vendor/type" or "vendor/type/name".
 struct DeviceGroup {
     std::string vendor;  // "nvidia"
@@ -64,6 +89,12 @@ struct DeviceGroup {
     std::vector<Device> devices;
     std::map<std::string, Attribute> attributes;  // with units: {"memory", {81559, "MiB"}}
     DeviceSharing sharing = {};
+    DeviceClass device_class = DeviceClass::Unspecified;
+    DeviceSets valid_sets = {};
+    // Describes the `config` block of a job's `device` block. Without a schema, jobs may not have one.
+    std::optional<HclSpec> config_schema = {};
+    // A request that states no preference gets these devices last, as it does parts of a device.
+    bool last_resort = false;
     friend bool operator==(const DeviceGroup&, const DeviceGroup&) = default;
 };
 
@@ -102,6 +133,8 @@ struct DeviceStats {
     StatValue summary;  // the one figure that overviews show
     StatObject stats;
     int64_t timestamp_unix_ns = 0;  // 0: filled in by the SDK
+    // An accelerator's usage, where it is measured. Without a summary, the memory becomes that.
+    std::optional<int64_t> utilization_percent = {}, memory_used_mb = {}, memory_total_mb = {};
     friend bool operator==(const DeviceStats&, const DeviceStats&) = default;
 };
 struct DeviceGroupStats {
@@ -110,12 +143,24 @@ struct DeviceGroupStats {
     friend bool operator==(const DeviceGroupStats&, const DeviceGroupStats&) = default;
 };
 
+// What a task has of one device.
+struct DeviceAssignment {
+    // For a share of a group that has a class and is shared only by replicas: which ones, counted from 0. No
+    // other task gets them until this one's claim is released.
+    std::vector<int64_t> slots;
+    // The job's `config` block as MessagePack, for Schema<T>::decode(). Empty under Nomad, and without a
+    // schema.
+    std::string config;
+    friend bool operator==(const DeviceAssignment&, const DeviceAssignment&) = default;
+};
+
 // The devices of this plugin that are assigned to one task of an allocation. `alloc_id` and `task_name`
 // identify the claim. It lasts across the task's restarts.
 struct DeviceClaim {
     std::string alloc_id, task_name, job_namespace, job_id;
     std::vector<std::string> device_ids;
-    DeviceShare share = {};  // the smallest, if the task's shares differ
+    DeviceShare share = {};                                    // the smallest, if the task's shares differ
+    std::map<std::string, DeviceAssignment> assignments = {};  // has an entry for each of `device_ids`
     friend bool operator==(const DeviceClaim&, const DeviceClaim&) = default;
 };
 
@@ -142,9 +187,10 @@ class DevicePlugin {
     virtual Status set_config(std::string_view msgpack) = 0;
 
     // All devices of this machine, each time; asked at once, then every fingerprint_period_ns(); what changed
-    // is sent on. NotFound: this machine cannot have any (no library, no driver): the stream ends, and a host
-    // stops asking. After any other error the devices take nothing new and their tasks go on: drover launches
-    // the plugin anew after a while, Nomad with its next start. Overlaps with reserve() and stats().
+    // is sent on. NotFound: this machine has no library or driver for them: the plugin is shut down, and
+    // drover asks again later. After any other error the devices take nothing new and their tasks go on:
+    // drover launches the plugin anew after a while, Nomad with its next start. Overlaps with reserve() and
+    // stats().
     virtual Result<std::vector<DeviceGroup>> fingerprint() = 0;
     // Nanoseconds; more than 0.
     virtual int64_t fingerprint_period_ns() const { return 30'000'000'000; }
@@ -152,12 +198,20 @@ class DevicePlugin {
     // What a task needs to use exactly these devices. Pure: a reservation is not counted here, may be asked again after
     // a crash of either side, and is never returned. NotFound names an id that is not there; any error fails the setup
     // of the task with its text. Calls for several tasks overlap.
-    virtual Result<DeviceReservation> reserve(const std::vector<std::string>& device_ids) = 0;
+    virtual Result<DeviceReservation> reserve(const std::vector<std::string>& /*device_ids*/) {
+        return Error(Code::Internal, "the plugin must override reserve() or reserve_claim()");
+    }
     // In place of reserve() for a task that has only a share of the devices: for plugins that can hold it to
     // that.
     virtual Result<DeviceReservation> reserve_share(const std::vector<std::string>& device_ids,
                                                     const DeviceShare& /*share*/) {
         return reserve(device_ids);
+    }
+    // Replaces both, for a plugin that needs the task, its slots or its `config`. The claim has the devices
+    // of one `device` block. Under Nomad it names no task.
+    virtual Result<DeviceReservation> reserve_claim(const DeviceClaim& claim) {
+        return claim.share.part > 0 ? reserve_share(claim.device_ids, claim.share)
+                                    : reserve(claim.device_ids);
     }
 
     // How all devices are doing, asked at the host's interval (a second) while one listens. Groups left out keep their

@@ -42,6 +42,15 @@ std::pair<const char*, std::string> describe_plugin_problem(const ReportedProble
             return {"device-not-released",
                     fmt::format("Plugin {} has not released the devices of {}. The agent keeps trying.",
                                 plugin, task)};
+        case ReportedProblem::PLUGIN_FAILING:
+            return {"plugin-failing",
+                    fmt::format("Plugin {} keeps failing. See `drover plugin status`.", plugin)};
+        case ReportedProblem::STATISTICS_STALE:
+            return {
+                "device-statistics-stale",
+                fmt::format("Plugin {} has stopped reporting the usage of its devices. To restart it, run "
+                            "`drover plugin restart`.",
+                            plugin)};
         default:
             return {nullptr, ""};
     }
@@ -66,7 +75,12 @@ void add_plugin_problems(const State& state, const model::Node& node, const mode
         const auto& reported = report.plugin_problems(i);
         const auto record = state.alloc(reported.alloc_id());
         const bool known = record && record->brief.node_id == node.id();
-        const bool visible = may_read(known ? std::string_view(record->brief.ns) : "*");
+        const bool is_failing = reported.kind() == ReportedProblem::PLUGIN_FAILING;
+        const auto driver = node.drivers().find(reported.plugin());
+        if (is_failing && driver != node.drivers().end() && driver->second.detected() &&
+            !driver->second.healthy())
+            continue;  // add_driver_problems() reports it
+        const bool visible = is_failing || may_read(known ? std::string_view(record->brief.ns) : "*");
         std::string task = "a task";
         if (visible)
             task = fmt::format("task {:?} in allocation {}", reported.task(), short_id(reported.alloc_id()));

@@ -15,10 +15,12 @@ std::vector<model::DeviceUse> current_device_uses(const State& state, const mode
     return model::device_uses(node, allocs);
 }
 
-void add_gpu_sample(const State& state, const Heartbeats::Received& received, cluster::GPUUtilization& gpu) {
+void add_gpu_sample(const State& state, const Heartbeats::Received& received, const std::string& group,
+                    cluster::GPUUtilization& gpu) {
     const auto& samples = received.report.gpus();
-    const auto sample =
-        std::find_if(samples.begin(), samples.end(), [&](const auto& each) { return each.id() == gpu.id(); });
+    const auto sample = std::find_if(samples.begin(), samples.end(), [&](const auto& each) {
+        return each.id() == gpu.id() && (each.group().empty() || each.group() == group);
+    });
     if (sample == samples.end()) return;
     if (sample->has_percent()) gpu.set_percent(sample->percent());
     if (sample->has_memory_mb()) gpu.set_memory_mb(sample->memory_mb());
@@ -46,22 +48,22 @@ cluster::NodeUtilization node_utilization(const std::string& node_id, const mode
 
 std::vector<cluster::GPUUtilization> gpu_utilization(const State& state, const model::Node& node,
                                                      const Heartbeats::Received& received) {
-    constexpr std::string_view kGpuType = "/gpu/";  // a device group is named VENDOR/TYPE/MODEL
     std::vector<cluster::GPUUtilization> out;
     for (const auto& use : current_device_uses(state, node)) {
-        const auto type = use.group().find(kGpuType);
-        if (type == std::string::npos) continue;
+        if (!use.accelerator()) continue;
         auto& gpu = out.emplace_back();
         gpu.set_id(use.device().id());
-        gpu.set_model_name(use.group().substr(type + kGpuType.size()));
+        gpu.set_model_name(
+            use.group().substr(use.group().find('/', use.group().find('/') + 1) + 1));  // VENDOR/TYPE/MODEL
         gpu.set_node_id(node.id());
         gpu.set_node_name(node.name());
-        gpu.set_status(use.holders().empty() ? "free" : "allocated");
+        gpu.set_status(use.holders().empty() && !use.excluded() ? "free" : "allocated");
+        if (use.excluded()) gpu.set_reserved(1);
         if (!use.device().healthy()) gpu.set_status("unhealthy");
         *gpu.mutable_holders() = use.holders();
         for (const auto& holder : use.holders())
             gpu.set_reserved(std::min(1.0, gpu.reserved() + holder.share()));
-        add_gpu_sample(state, received, gpu);
+        add_gpu_sample(state, received, use.group(), gpu);
     }
     return out;
 }

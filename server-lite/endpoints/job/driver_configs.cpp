@@ -2,6 +2,7 @@
 #include "server-lite/endpoints/job/driver_configs.h"
 
 #include "model/status.h"
+#include "server-lite/scheduler/hardware/device_match.h"
 
 namespace drover::server {
 
@@ -12,10 +13,48 @@ std::shared_ptr<const DriverConfigs::Schemas> DriverConfigs::schemas(const State
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         if (node->status() == model::kNodeStatusDown) return;
         for (const auto& [name, driver] : node->drivers())
-            if (driver.detected()) (*found)[name].insert(driver.task_config_schema());
+            if (driver.detected()) found->drivers[name].insert(driver.task_config_schema());
+        for (const auto& group : node->node_resources().devices()) {
+            const auto [entry, is_new] = found->devices.try_emplace(device_key(group, group.config_schema()));
+            if (!is_new) continue;
+            entry->second.set_vendor(group.vendor());
+            entry->second.set_type(group.type());
+            entry->second.set_name(group.name());
+            entry->second.set_config_schema(group.config_schema());
+        }
     });
     index_ = state.table(TableId::Nodes);
     return schemas_ = std::move(found);
+}
+
+Status DriverConfigs::check_device(const Schemas& known, const model::RequestedDevice& request) const {
+    Status refused;
+    for (const auto& [key, group] : known.devices) {
+        if (!device_named(request, group)) continue;
+        if (!group.config_schema().empty()) {
+            refused = options_.check_config(group.config_schema(), request.config(), {});
+            if (refused) return {};
+        } else if (!request.has_config()) {
+            return {};
+        } else if (refused) {
+            refused = Error(Code::InvalidArgument, "its plugin takes no config; remove the block");
+        }
+    }
+    return refused;
+}
+
+void DriverConfigs::check_devices(const Schemas& known, const model::TaskGroup& group,
+                                  const model::Task& task, std::vector<std::string>& errors) const {
+    const auto check = [&](const model::RequestedDevice& request) {
+        if (const auto accepted = check_device(known, request); !accepted)
+            errors.push_back(fmt::format("task {:?} of group {:?}: invalid config for device {:?}:\n{}",
+                                         task.name(), group.name(), request.name(),
+                                         accepted.error().message()));
+    };
+    for (const auto& request : task.resources().devices()) {
+        check(request);
+        std::ranges::for_each(request.otherwise(), check);
+    }
 }
 
 std::vector<std::string> DriverConfigs::validate(const State& state, const model::Job& job,
@@ -26,8 +65,9 @@ std::vector<std::string> DriverConfigs::validate(const State& state, const model
     const ServerOptions::Places sorted(places.begin(), places.end());
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks()) {
-            const auto driver_schemas = known->find(task.driver());
-            if (driver_schemas == known->end() || driver_schemas->second.contains("")) continue;
+            check_devices(*known, group, task, out);
+            const auto driver_schemas = known->drivers.find(task.driver());
+            if (driver_schemas == known->drivers.end() || driver_schemas->second.contains("")) continue;
             const auto prefix = fmt::format("{}/{}/", group.name(), task.name());
             ServerOptions::Places own;
             for (auto at = sorted.lower_bound(prefix); at != sorted.end() && at->first.starts_with(prefix);

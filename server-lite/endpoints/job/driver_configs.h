@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Validates tasks' driver configs against the schemas that nodes report in their fingerprints, so that errors
-// surface at job submission rather than at task start. Thread-safe.
+// Validates tasks' driver and device configs against the schemas that nodes report in their fingerprints, so
+// that errors surface at job submission rather than at task start. Thread-safe.
 #pragma once
 #include <map>
 #include <mutex>
@@ -24,9 +24,15 @@ class DriverConfigs {
     std::vector<std::string> validate(const State& state, const model::Job& job, const Places& places);
 
  private:
-    // The config schemas that nodes report, by driver name. An agent that reports no schema contributes an
-    // empty one, which accepts any config.
-    using Schemas = std::map<std::string, std::set<std::string>>;
+    struct Schemas {
+        // By driver name. An agent that reports no schema contributes an empty one, which accepts any config.
+        std::map<std::string, std::set<std::string>> drivers;
+        // Groups with only their names and schema, each once.
+        std::map<std::string, model::NodeDeviceResource> devices;
+    };
+    Status check_device(const Schemas& known, const model::RequestedDevice& request) const;
+    void check_devices(const Schemas& known, const model::TaskGroup& group, const model::Task& task,
+                       std::vector<std::string>& errors) const;
     std::shared_ptr<const Schemas> schemas(const State& state);
 
     const ServerOptions& options_;

@@ -67,6 +67,10 @@ Status admit_quota_resources(model::QuotaResources& resources, std::string_view 
         if (!device.has_count()) device.set_count(1);
         if (device.name().empty())
             return make_error(Code::InvalidArgument, "{}: a device has no name", where);
+        if (device.has_config())
+            return make_error(Code::InvalidArgument,
+                              "{}: device {:?} has a config; expected only a name and a count", where,
+                              device.name());
         if (!device.constraints().empty() || !device.affinities().empty())
             return make_error(
                 Code::InvalidArgument,

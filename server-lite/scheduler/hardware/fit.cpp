@@ -1,9 +1,54 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/hardware/fit.h"
 
+#include "model/device_model.h"
 #include "server-lite/scheduler/hardware/hardware.h"
 
 namespace drover::server {
+namespace {
+
+struct DeviceHolding {
+    const std::string* key;
+    const HeldDevice* held;
+    std::optional<size_t> index;  // in Hardware::devices, if the node still lists it
+    bool is_placed;
+};
+
+// Placed devices that the node no longer lists belong to updates in place, and coexist with each other
+// already.
+bool excludes(const Hardware& hardware, const DeviceHolding& placed, const DeviceHolding& other) {
+    if (placed.index && other.index)
+        return std::ranges::count(hardware.devices[*placed.index].relatives, *other.index) > 0;
+    const bool is_one_gone = placed.index.has_value() != other.index.has_value();
+    return is_one_gone && !other.is_placed && placed.held->identity && other.held->identity &&
+           model::is_same_card(*placed.held->identity, *other.held->identity);
+}
+
+std::string device_conflict(const Hardware& hardware, const NodeUsage& held, const NodeUsage& placed) {
+    std::vector<DeviceHolding> all;
+    for (const auto* usage : {&placed, &held})
+        for (const auto& [key, device] : usage->devices)
+            all.push_back({&key, &device, hardware.find(key, device), usage == &placed});
+    for (const auto& wanted : std::span(all).first(placed.devices.size())) {
+        const bool needs_privacy = wanted.index && !hardware.devices[*wanted.index].shared_between_namespaces;
+        int64_t parts = 0;
+        bool is_admitted = true;
+        for (const auto& other : all) {
+            const bool is_same = wanted.index ? wanted.index == other.index : *wanted.key == *other.key;
+            if (!is_same && excludes(hardware, wanted, other)) parts += kDeviceParts;
+            if (!is_same) continue;
+            parts += other.held->parts;
+            if (needs_privacy && !other.is_placed)
+                for (const auto& tenant : wanted.held->tenants)
+                    is_admitted = is_admitted && other.held->admits(tenant);
+        }
+        if (parts > kDeviceParts) return "device oversubscribed";
+        if (!is_admitted) return "device shared with another namespace";
+    }
+    return {};
+}
+
+}  // namespace
 
 Ports reserved_ports(const model::Node& node) {
     Ports out;
@@ -51,22 +96,7 @@ std::string exhausted(const model::Node& node, const NodeUsage& held, const Node
     }
     if (!placed.devices.empty() || !placed.bound_memory_mb.empty()) {
         const auto hardware = hardware_of(node);
-        const auto is_listed = [&](const std::string& key) {
-            return std::ranges::count(hardware.devices, key, &Hardware::Device::key) > 0;
-        };
-        for (const auto& [key, wanted] : placed.devices) {
-            int64_t parts = wanted.parts;
-            for (const auto& [other, taken] : held.devices)
-                if (other == key)
-                    parts += taken.parts;
-                else if (!taken.card.empty() && taken.card == wanted.card &&
-                         is_listed(other) != is_listed(key))
-                    parts += kDeviceParts;  // the card was divided anew between the two
-            if (parts > kDeviceParts) return "device oversubscribed";
-            if (const auto taken = held.devices.find(key); taken != held.devices.end())
-                for (const auto& tenant : wanted.tenants)
-                    if (!taken->second.admits(tenant)) return "device shared with another namespace";
-        }
+        if (auto conflict = device_conflict(hardware, held, placed); !conflict.empty()) return conflict;
         for (const auto& [numa, memory_mb] : placed.bound_memory_mb)
             if (!hardware.has_memory(static_cast<int>(numa), memory_mb, held)) return "memory";
     }

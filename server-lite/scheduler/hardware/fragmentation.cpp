@@ -102,7 +102,7 @@ double Fragmentation::stranded(const Hardware& hardware, std::span<const int64_t
     double free = 0, unusable = 0, cpu_needed = 0, memory_mb_needed = 0;
     for (const auto& group : hardware.groups) {
         const auto parts = parts_in_group(group, free_parts);
-        const double gpus = group.gpu ? sum_in_gpus(parts) : 0;
+        const double gpus = group.is_accelerator_capacity() ? sum_in_gpus(parts) : 0;
         if (gpus == 0) continue;
         free += gpus;
         if (samples_ == 0) {
@@ -125,7 +125,7 @@ double Fragmentation::stranded(const Hardware& hardware, std::span<const int64_t
 double free_gpus(const Hardware& hardware, std::span<const int64_t> free_parts) {
     double free = 0;
     for (const auto& group : hardware.groups)
-        if (group.gpu) free += sum_in_gpus(parts_in_group(group, free_parts));
+        if (group.is_accelerator_capacity()) free += sum_in_gpus(parts_in_group(group, free_parts));
     return free;
 }
 

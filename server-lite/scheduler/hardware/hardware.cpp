@@ -3,17 +3,17 @@
 
 #include <boost/container_hash/hash.hpp>
 
+#include "model/device_model.h"
 #include "model/devices.h"
 #include "server-lite/scheduler/hardware/device_match.h"
 #include "server-lite/scheduler/hardware/fit.h"
-#include "server-lite/state/request_mix.h"
 
 namespace drover::server {
 namespace {
 
 size_t device_model_hash(const model::NodeDeviceResource& group) {
     const std::hash<std::string> hash;
-    size_t sum = hash(device_key(group, group.sharing().SerializeAsString()));
+    size_t sum = hash(device_key(group, group.sharing().SerializeAsString())) + group.config_schema().size();
     for (const auto& [name, value] : group.attributes())
         sum += hash(pair_key(name, value.SerializeAsString()));
     return sum;
@@ -33,20 +33,75 @@ void resolve_device_links(std::vector<Hardware::Device>& devices) {
     }
 }
 
+// Links parents and their parts. A part shares its parent's faults, and a parent those of all its parts.
+void resolve_relatives(Hardware& hardware) {
+    const auto has_parent = [](const auto& device) { return !device.info->parent().empty(); };
+    if (std::ranges::none_of(hardware.devices, has_parent)) return;
+    std::map<std::pair<std::string_view, std::string_view>, size_t> by_id;
+    for (const auto& group : hardware.groups)
+        for (size_t at = group.first; at < group.end; ++at)
+            by_id.try_emplace({group.info->plugin(), hardware.devices[at].info->id()}, at);
+    const auto relate = [&](size_t one, size_t other) {
+        auto& device = hardware.devices[one];
+        device.relatives.push_back(other);
+        device.usable = device.usable && hardware.devices[other].info->healthy();
+        device.resetting =
+            device.resetting || hardware.devices[other].info->state() == model::kDeviceResetting;
+    };
+    for (auto& group : hardware.groups)
+        for (size_t at = group.first; at < group.end; ++at) {
+            const auto parent = by_id.find({group.info->plugin(), hardware.devices[at].info->parent()});
+            if (parent == by_id.end() || parent->second == at) continue;
+            relate(at, parent->second);
+            relate(parent->second, at);
+            hardware.has_relatives = group.has_listed_parents = true;
+        }
+}
+
 size_t device_layout_hash(const Hardware& hardware) {
     size_t hash = 0;
     for (const auto& group : hardware.groups)
-        boost::hash_combine(hash, std::tuple(group.model_hash, group.end, group.whole_cards));
-    for (const auto& one : hardware.devices)
         boost::hash_combine(hash,
-                            std::tuple(one.info->healthy(), one.link, one.numa, one.pci_switch, one.links));
+                            std::tuple(group.model_hash, group.end, group.whole_cards, group.accelerator,
+                                       group.valid_sets ? group.valid_sets->hash() : 0));
+    for (const auto& one : hardware.devices)
+        boost::hash_combine(hash, std::tie(one.usable, one.resetting, one.link, one.numa, one.pci_switch,
+                                           one.links, one.relatives));
     return hash;
 }
 
-bool is_less_than_a_card(const model::NodeDeviceResource& group) {
-    const auto kind = group.attributes().find("kind");
-    return kind != group.attributes().end() &&
-           (kind->second.string() == "partition" || kind->second.string() == "integrated");
+void add_devices(const model::Node& node, int only_numa, Hardware& out) {
+    std::map<std::string_view, int> numbers;
+    const auto number = [&numbers](const std::string& name) {
+        return name.empty() ? Hardware::kUnknown
+                            : numbers.try_emplace(name, static_cast<int>(numbers.size())).first->second;
+    };
+    for (const auto& group : node.node_resources().devices()) {
+        const size_t first = out.devices.size();
+        for (const auto& device : group.instances()) {
+            const auto& place = device.locality();
+            auto& added = out.devices.emplace_back(
+                Hardware::Device{device_key(group, device.id()), gpu_key(node.id(), device.id()), &device,
+                                 number(place.link_group()),
+                                 place.has_numa_node() ? static_cast<int>(place.numa_node()) : only_numa,
+                                 number(place.pci_switch())});
+            added.usable = device.healthy();
+            added.resetting = device.state() == model::kDeviceResetting;
+            added.shared_between_namespaces = model::may_share_between_namespaces(group);
+            out.has_resetting = out.has_resetting || added.resetting;
+        }
+        out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group),
+                              !model::is_last_resort(node, group), model::is_accelerator(group),
+                              device_model_hash(group)});
+        if (!group.has_valid_sets()) continue;
+        out.groups.back().valid_sets.emplace(group, first);
+        out.has_valid_sets = true;
+    }
+    resolve_device_links(out.devices);
+    resolve_relatives(out);
+    for (const auto& group : out.groups)
+        if (group.is_accelerator_capacity()) out.gpus += group.end - group.first;
+    out.layout_hash = device_layout_hash(out);
 }
 
 }  // namespace
@@ -81,32 +136,20 @@ Hardware hardware_of(const model::Node& node) {
                 info.has_l3() ? static_cast<int>(info.l3()) : Hardware::kUnknown, info.grade()};
     }
 
-    std::map<std::string_view, int> numbers, on_card;
-    const auto number = [&numbers](const std::string& name) {
-        return name.empty() ? Hardware::kUnknown
-                            : numbers.try_emplace(name, static_cast<int>(numbers.size())).first->second;
-    };
-    for (const auto& group : node.node_resources().devices()) {
-        const size_t first = out.devices.size();
-        for (const auto& device : group.instances()) {
-            const auto& place = device.locality();
-            if (!place.pci_bus_id().empty()) ++on_card[place.pci_bus_id()];
-            out.devices.push_back({device_key(group, device.id()), gpu_key(node.id(), device.id()), &device,
-                                   number(place.link_group()),
-                                   place.has_numa_node() ? static_cast<int>(place.numa_node()) : only,
-                                   number(place.pci_switch())});
-        }
-        out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group),
-                              !is_less_than_a_card(group), group.type() == kGpuDeviceType,
-                              device_model_hash(group)});
-        if (out.groups.back().gpu) out.gpus += out.devices.size() - first;
-    }
-    resolve_device_links(out.devices);
-    for (auto& group : out.groups)
-        for (const auto& device : group.info->instances())
-            group.whole_cards &= on_card[device.locality().pci_bus_id()] < 2;
-    out.layout_hash = device_layout_hash(out);
+    out.node = &node;
+    add_devices(node, only, out);
     return out;
+}
+
+std::optional<size_t> Hardware::find(const std::string& key, const HeldDevice& held) const {
+    if (const auto found = std::ranges::find(devices, key, &Device::key); found != devices.end())
+        return static_cast<size_t>(found - devices.begin());
+    return held.identity ? model::DeviceList(*node).find(*held.identity) : std::nullopt;
+}
+
+void Hardware::take(size_t device, int64_t parts, std::span<int64_t> free) const {
+    free[device] = std::max<int64_t>(0, free[device] - parts);
+    for (const size_t relative : devices[device].relatives) free[relative] = 0;
 }
 
 void Hardware::cache_free_parts(const UsagePtr& usage) const {
@@ -119,14 +162,14 @@ std::vector<int64_t> Hardware::free_parts(const NodeUsage& usage) const {
     if (&usage == cached_usage_.get()) return cached_parts_;
     std::vector<int64_t> out;
     out.reserve(devices.size());
-    for (const auto& device : devices) out.push_back(device.info->healthy() ? kDeviceParts : 0);
+    for (const auto& device : devices) out.push_back(device.usable ? kDeviceParts : 0);
     for (const auto& [key, held] : usage.devices) {
-        if (const auto found = std::ranges::find(devices, key, &Device::key); found != devices.end()) {
-            auto& left = out[static_cast<size_t>(found - devices.begin())];
-            left = std::max<int64_t>(0, left - held.parts);
-        } else if (!held.card.empty()) {
+        if (const auto at = find(key, held)) {
+            take(*at, held.parts, out);
+        } else if (held.identity) {
+            const model::DeviceList listed(*node);
             for (size_t i = 0; i < devices.size(); ++i)
-                if (devices[i].info->locality().pci_bus_id() == held.card) out[i] = 0;
+                if (model::is_same_card(listed.all()[i], *held.identity)) out[i] = 0;
         }
     }
     return out;

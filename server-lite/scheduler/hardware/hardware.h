@@ -2,9 +2,12 @@
 // A node's cores and devices with their topology, as small arrays. NodeCache builds it once per version of a
 // node. Pure.
 #pragma once
+#include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
+#include "server-lite/scheduler/hardware/valid_sets.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
@@ -24,14 +27,23 @@ struct Hardware {
         // The number of direct links to each of `devices`. If it is empty, the device is directly linked to
         // its whole link group.
         std::vector<uint8_t> links = {};
+        std::vector<size_t> relatives = {};  // its parent or its parts, where the node lists them
+        bool usable = false;                 // it is healthy, and so are its relatives
+        bool resetting = false;              // it, or one of its relatives
+        bool shared_between_namespaces = false;
     };
     struct Group {
         const model::NodeDeviceResource* info;
         size_t first, end;  // index range in `devices`
         int64_t memory_mb;  // per device; 0 if unknown
-        bool whole_cards;   // false for MIG instances
-        bool gpu;
+        bool whole_cards;   // see model::is_last_resort()
+        bool accelerator;
         size_t model_hash;  // equal for groups with the same name, attributes and sharing settings
+        bool has_listed_parents = false;
+        std::optional<ValidSets> valid_sets = {};
+
+        // Parts are left out where their parents count, since both are the same capacity.
+        bool is_accelerator_capacity() const { return accelerator && !has_listed_parents; }
     };
     struct NumaNode {
         int id;
@@ -41,12 +53,18 @@ struct Hardware {
     std::vector<Device> devices;
     std::vector<Group> groups;
     std::vector<NumaNode> numa_nodes;  // never empty
-    size_t gpus = 0;                   // the number of devices that are GPUs
-    size_t layout_hash = 0;            // equal for nodes whose devices agree in model, health and topology
+    size_t gpus = 0;                   // the number of devices that are accelerator capacity
+    size_t layout_hash = 0;            // equal for nodes whose devices agree in model, state and topology
+    bool has_relatives = false, has_valid_sets = false, has_resetting = false;
+    const model::Node* node = nullptr;
 
-    // Returns each device's free share, out of kDeviceParts. It is 0 if the device is unhealthy, or if a task
-    // holds its card under an ID that the node no longer reports because the card was repartitioned.
+    // Returns the index of an entry of NodeUsage::devices, also if its group has been renamed.
+    std::optional<size_t> find(const std::string& key, const HeldDevice& held) const;
+    // Returns each device's free share, out of kDeviceParts. It is 0 if the device is not usable, or if a
+    // task holds one of its relatives, or a device on its card that the node no longer lists.
     std::vector<int64_t> free_parts(const NodeUsage& usage) const;
+    // Takes `parts` of a device from the result of free_parts().
+    void take(size_t device, int64_t parts, std::span<int64_t> free) const;
     bool has_memory(int numa, int64_t memory_mb, const NodeUsage& usage) const;
     // Caches free_parts() for a stored usage, since most nodes do not change between evaluations. Not
     // thread-safe: each thread has its own NodeCache.

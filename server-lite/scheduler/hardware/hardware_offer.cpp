@@ -14,7 +14,7 @@ namespace {
 bool is_last_resort(const HardwareRequest::Option& option, const Hardware::Group& group) {
     return !group.whole_cards &&
            (device_count(*option.request) > 1 ||
-            (group.gpu && option.memory_mb == 0 && option.request->affinities().empty()));
+            (group.accelerator && option.memory_mb == 0 && option.request->affinities().empty()));
 }
 
 // A quick test that rules out most nodes of a busy cluster without a search.
@@ -50,7 +50,7 @@ class HardwareSearch {
         for (size_t at = 0; at < ask.device_requests.size(); ++at) order_.push_back(step_for(at));
         if (order_.size() > 1)
             std::ranges::stable_sort(order_, {}, [&](const Step& step) {
-                const bool gpu = !step.choices.empty() && hardware.groups[step.choices[0].group].gpu;
+                const bool gpu = !step.choices.empty() && hardware.groups[step.choices[0].group].accelerator;
                 return std::tuple(
                     !picks_instances(*ask.device_requests[step.device_request].options[0].request),
                     step.choices.size(), !gpu);
@@ -78,6 +78,7 @@ class HardwareSearch {
 
  private:
     static constexpr int kStepsMax = 2000;  // search limit; far more than real jobs and nodes need
+    static constexpr double kResettingLocality = -1;
     struct Choice {
         size_t option, group;
         double share, affinity;
@@ -201,7 +202,8 @@ class HardwareSearch {
         for (const auto& earlier : std::span(order_).first(step))
             if (ask_.device_requests[earlier.device_request].task == task)
                 std::ranges::copy(offer_.devices[earlier.device_request].indexes, std::back_inserter(others));
-        const bool gathers = !domains_.empty() && domains_[task], gpu = hardware_.groups[choice.group].gpu;
+        const bool gathers = !domains_.empty() && domains_[task],
+                   gpu = hardware_.groups[choice.group].accelerator;
         if (gathers) prefer_domain(hardware_, *domains_[task], candidates, count);
         // The cheapest GPU may be one that a later request needs. The fullest leaves that request the most.
         if (cost_ && gpu && choice.share > 0 && count == 1 && !needed_after(step, choice.group))
@@ -237,13 +239,16 @@ class HardwareSearch {
                     (!by_id || instance_matches(request, *group.info, device.info->id())))
                     indexes.push_back(at);
             }
-            if (indexes.size() < device_count(request)) continue;
+            if (!keep_eligible_devices(hardware_, group, parts_, indexes, device_count(request))) continue;
             double locality = pick(next, choice, indexes, device_count(request));
             if (is_last_resort(device_request.options[choice.option], group))
                 locality = indexes.size() > 1 ? -5 : -1.5;
+            if (std::ranges::any_of(indexes, [&](size_t at) { return hardware_.devices[at].resetting; }))
+                locality = std::min(locality, kResettingLocality);
             auto& given = offer_.devices[order_[next].device_request];
             given = {choice.option, choice.group, std::move(indexes), choice.share};
-            for (const size_t at : given.indexes) parts_[at] -= parts;
+            const auto with_relatives = hardware_.has_relatives ? parts_ : std::vector<int64_t>();
+            for (const size_t at : given.indexes) hardware_.take(at, parts, parts_);
             if (assign_devices(next + 1)) {
                 offer_.otherwise += choice.option;
                 offer_.matched += choice.affinity;
@@ -251,6 +256,7 @@ class HardwareSearch {
                 return true;
             }
             for (const size_t at : given.indexes) parts_[at] += parts;
+            if (hardware_.has_relatives) parts_ = with_relatives;
         }
         return false;
     }
@@ -259,7 +265,7 @@ class HardwareSearch {
         const auto& group = hardware_.groups[given.group];
         int64_t all = 0, free = 0;
         for (size_t at = group.first; at < group.end; ++at) {
-            all += hardware_.devices[at].info->healthy() ? kDeviceParts : 0;
+            all += hardware_.devices[at].usable ? kDeviceParts : 0;
             free += before_[at];
         }
         const int64_t left = free - device_parts(given.share) * std::ssize(given.indexes);
@@ -282,7 +288,7 @@ class HardwareSearch {
                              static_cast<double>(offer.devices.size());
             if (!given.indexes.empty())
                 offer.bindings[ask_.device_requests[i].task].near = hardware_.devices[given.indexes[0]].numa;
-            for (const size_t at : given.indexes) parts_[at] -= device_parts(given.share);
+            for (const size_t at : given.indexes) hardware_.take(at, device_parts(given.share), parts_);
         }
         offer.free_before = std::move(before_);
         offer.free_after = std::move(parts_);
@@ -310,7 +316,8 @@ std::map<int, size_t> cores_by_numa_node(const HardwareOffer& offer, const Hardw
     std::map<int, size_t> counts;
     size_t gpus = 0, cores = ask.tasks[task].cores;
     for (size_t i = 0; i < offer.devices.size(); ++i) {
-        if (ask.device_requests[i].task != task || !hardware.groups[offer.devices[i].group].gpu) continue;
+        if (ask.device_requests[i].task != task || !hardware.groups[offer.devices[i].group].accelerator)
+            continue;
         for (const size_t at : offer.devices[i].indexes) ++counts[hardware.devices[at].numa];
         gpus += offer.devices[i].indexes.size();
     }
@@ -324,6 +331,16 @@ std::map<int, size_t> cores_by_numa_node(const HardwareOffer& offer, const Hardw
     return counts;
 }
 
+void record_device_model(const Hardware& hardware, const HardwareOffer::Devices& chosen,
+                         model::AllocatedDeviceResource& given) {
+    const auto& group = *hardware.groups[chosen.group].info;
+    given.set_plugin(group.plugin());
+    given.set_device_class(group.device_class());
+    const auto is_whole = [&](size_t at) { return hardware.devices[at].info->parent().empty(); };
+    if (std::ranges::all_of(chosen.indexes, is_whole)) return;
+    for (const size_t at : chosen.indexes) given.add_parents(hardware.devices[at].info->parent());
+}
+
 }  // namespace
 
 std::optional<double> HardwareRequest::Option::share_in(const Hardware::Group& group) const {
@@ -335,14 +352,14 @@ std::optional<double> HardwareRequest::Option::share_in(const Hardware::Group& g
 
 std::vector<int64_t> HardwareRequest::free_parts(const Hardware& hardware, const NodeUsage& usage) const {
     auto parts = hardware.free_parts(usage);
+    for (const auto& [key, held] : usage.devices)
+        if (const auto at = held.admits(tenant) ? std::nullopt : hardware.find(key, held);
+            at && !hardware.devices[*at].shared_between_namespaces)
+            parts[*at] = 0;
+    if (!only_gpus_of) return parts;
     for (const auto& group : hardware.groups)
-        for (size_t at = group.first; group.gpu && at < group.end; ++at) {
-            const auto& gpu = hardware.devices[at];
-            const bool is_shared = parts[at] > 0 && parts[at] < kDeviceParts;
-            if ((is_shared && !usage.devices.at(gpu.key).admits(tenant)) ||
-                (only_gpus_of && !only_gpus_of->shares(gpu.cluster_key)))
-                parts[at] = 0;
-        }
+        for (size_t at = group.first; group.accelerator && at < group.end; ++at)
+            if (!only_gpus_of->shares(hardware.devices[at].cluster_key)) parts[at] = 0;
     return parts;
 }
 
@@ -377,6 +394,7 @@ HardwareRequest HardwareRequest::devices_of(const model::TaskGroup& group) {
 std::optional<double> share_of(const HardwareRequest::Option& option, const model::NodeDeviceResource& group,
                                int64_t memory_mb) {
     if (!device_matches(*option.request, group)) return std::nullopt;
+    if (option.request->has_config() && group.config_schema().empty()) return std::nullopt;
     const auto& sharing = group.sharing();
     const int64_t replicas = std::max<int64_t>(1, sharing.replicas());
     const int64_t has = sharing.memory_mb() > 0 ? sharing.memory_mb() : memory_mb;
@@ -434,6 +452,10 @@ void HardwareOffer::put(const HardwareRequest& ask, const Hardware& hardware, co
             given.add_device_ids(hardware.devices[at].info->id());
             given.add_cards(hardware.devices[at].info->locality().pci_bus_id());
         }
+        if (ask.records_device_model) record_device_model(hardware, devices[i], given);
+        if (const auto& request = *ask.device_requests[i].options[devices[i].option].request;
+            request.has_config())
+            *given.mutable_config() = request.config();
         if (devices[i].share == 0) continue;
         given.set_share(devices[i].share);
         constexpr double kRoundingError = 1e-6;

@@ -36,8 +36,9 @@ struct HardwareRequest {
     std::vector<DeviceRequest> device_requests;
     GpuTenant tenant;
     const QuotaUse* only_gpus_of = nullptr;  // if set, only the GPUs that it shares are available
+    bool records_device_model = true;        // false while older servers may have to apply the allocation
 
-    // Like Hardware::free_parts(), but 0 for the GPUs that this request may not use.
+    // Like Hardware::free_parts(), but 0 for the devices that this request may not use.
     std::vector<int64_t> free_parts(const Hardware& hardware, const NodeUsage& usage) const;
 
     static HardwareRequest of(const model::TaskGroup& group);
@@ -62,7 +63,7 @@ struct HardwareOffer {
     size_t scattered = 0;  // number of tasks that prefer one NUMA node but do not get it
     double matched = 0;    // total weight of the matching device affinities
     // How close together the devices are, from 0 to 1; averaged over requests. It is negative for several MIG
-    // instances.
+    // instances, and for a device that is resetting.
     double locality = 0;
     // The device bin-packing score, averaged over the device requests. It is up to 0.5 for filling the node's
     // devices, and negative for partly filling an unused machine or for taking a larger device than needed.

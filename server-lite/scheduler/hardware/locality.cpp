@@ -123,7 +123,45 @@ double mean_proximity(const Hardware& hardware, const std::vector<size_t>& from,
     return from.empty() ? 0 : (on_switch + kNumaLocality * on_numa) / static_cast<double>(from.size());
 }
 
+// Takes parts from parents that are in use already, so that the others stay available as a whole.
+void keep_fewest_parents(const Hardware& hardware, const std::vector<int64_t>& free_parts,
+                         std::vector<size_t>& candidates, size_t count) {
+    const auto parent_of = [&](size_t at) {
+        const auto& device = hardware.devices[at];
+        return device.info->parent().empty() || device.relatives.empty() ? at : device.relatives[0];
+    };
+    const auto is_intact = [&](size_t at) { return free_parts[parent_of(at)] == kDeviceParts; };
+    const auto cost = [&](size_t at, size_t there) { return std::pair(is_intact(at), there); };
+    const auto place = [&](size_t at) { return static_cast<int64_t>(parent_of(at)); };
+    if (narrow(candidates, count, place, cost)) return;
+    std::ranges::stable_sort(candidates, {},
+                             [&](size_t at) { return std::pair(is_intact(at), parent_of(at)); });
+    candidates.resize(count);
+}
+
 }  // namespace
+
+bool keep_eligible_devices(const Hardware& hardware, const Hardware::Group& group,
+                           const std::vector<int64_t>& free_parts, std::vector<size_t>& candidates,
+                           size_t count) {
+    const auto reduce = [&](std::vector<size_t>& some) {
+        return some.size() >= count && (!group.valid_sets || group.valid_sets->choose(some, count));
+    };
+    const auto reduce_without = [&](const auto& is_avoided) {
+        auto rest = candidates;
+        std::erase_if(rest, is_avoided);
+        if (!reduce(rest)) return false;
+        candidates = std::move(rest);
+        return true;
+    };
+    const auto is_resetting = [&](size_t at) { return hardware.devices[at].resetting; };
+    const auto is_unused = [&](size_t at) { return free_parts[at] == kDeviceParts; };
+    // Without valid sets, choose_devices() packs the shares.
+    const bool fits = (group.valid_sets && reduce_without(is_unused)) ||
+                      (hardware.has_resetting && reduce_without(is_resetting)) || reduce(candidates);
+    if (fits && group.has_listed_parents) keep_fewest_parents(hardware, free_parts, candidates, count);
+    return fits;
+}
 
 std::vector<uint32_t> choose_cores(const Hardware& hardware, std::vector<Hardware::Core> free, size_t count,
                                    int near) {

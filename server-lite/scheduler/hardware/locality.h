@@ -11,6 +11,13 @@ namespace drover::server {
 std::vector<uint32_t> choose_cores(const Hardware& hardware, std::vector<Hardware::Core> free, size_t count,
                                    int near);
 
+// Reduces the free `candidates` of one group to those from which `count` may be picked: a valid set, ready
+// devices if they suffice, and parts of as few parents as possible. Returns false if the request does not
+// fit.
+bool keep_eligible_devices(const Hardware& hardware, const Hardware::Group& group,
+                           const std::vector<int64_t>& free_parts, std::vector<size_t>& candidates,
+                           size_t count);
+
 // Picks `count` devices that are close together, and removes the others from `candidates`, which must hold at
 // least `count` indexes into Hardware::devices. Returns a locality score, from 1 for devices with direct
 // NVLinks within one NUMA node down to 0 for devices that share no link, PCI switch or NUMA node.

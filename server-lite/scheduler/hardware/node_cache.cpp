@@ -7,12 +7,11 @@
 #include "model/node_faults.h"
 #include "server-lite/scheduler/hardware/constraints.h"
 #include "server-lite/scheduler/hardware/device_match.h"
-#include "server-lite/state/accounting.h"
 
 namespace drover::server {
 namespace {
 
-std::string kind_key(const model::Node& node) {
+std::string kind_key(const model::Node& node, const Hardware& hardware) {
     std::set<std::string> has;
     for (const auto& [name, driver] : node.drivers())
         has.insert(fmt::format("driver {:?} {}", name, driver.detected() && driver.healthy()));
@@ -21,9 +20,12 @@ std::string kind_key(const model::Node& node) {
     for (const auto& network : node.node_resources().node_networks())
         has.insert(fmt::format("{:?}", network.mode()));
     for (const auto& group : node.node_resources().devices())
-        has.insert(fmt::format("{:?} {} {} {}", device_key(group, ""),
+        has.insert(fmt::format("{:?} {} {} {} {} {}", device_key(group, ""),
                                std::ranges::count_if(group.instances(), &model::NodeDevice::healthy),
-                               group.sharing().replicas(), group.sharing().memory_mb()));
+                               group.sharing().replicas(), group.sharing().memory_mb(), group.device_class(),
+                               group.config_schema().empty()));
+    // With these, it also matters which devices are healthy.
+    if (hardware.has_valid_sets || hardware.has_relatives) has.insert(std::to_string(hardware.layout_hash));
     if (!address_of(node, "default").empty()) has.insert("address");
     auto key = fmt::format("{} {:?} {:?} {}", node.computed_class(), node.datacenter(), node.node_pool(),
                            node_ready(node));
@@ -31,12 +33,25 @@ std::string kind_key(const model::Node& node) {
     return key;
 }
 
-void count_gpus_per_card(const model::Node& node, std::map<DeviceModel, int>& counts) {
+// A part whose parent has another type is no fraction of anything that a limit on its own type counts.
+bool has_parent_of_other_type(const model::Node& node, const model::NodeDeviceResource& own,
+                              const model::NodeDevice& part) {
+    return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
+        return group.plugin() == own.plugin() && group.type() != own.type() &&
+               std::ranges::count(group.instances(), part.parent(), &model::NodeDevice::id) > 0;
+    });
+}
+
+void add_accelerators(const model::Node& node, NodeCache& cache) {
     for (const auto& group : node.node_resources().devices()) {
-        if (group.type() != "gpu" || group.instances().empty()) continue;
-        int& fewest = counts.try_emplace({group.vendor(), group.type(), group.name()}, INT_MAX).first->second;
-        for (const auto& gpu : group.instances())
-            if (fewest > 1) fewest = std::min(fewest, partitions_of_card(node, gpu.locality().pci_bus_id()));
+        if (!model::is_accelerator(group) || group.instances().empty()) continue;
+        cache.accelerator_types.insert(group.type());
+        int& fewest = cache.gpus_per_card.try_emplace({group.vendor(), group.type(), group.name()}, INT_MAX)
+                          .first->second;
+        if (has_parent_of_other_type(node, group, group.instances(0))) fewest = 1;
+        for (const auto& device : group.instances())
+            if (fewest > 1)
+                fewest = std::min(fewest, model::parts_of_card(node, model::identity_of(group, device)));
     }
 }
 
@@ -60,16 +75,16 @@ NodeCache updated_cache(const NodeCache& last, const State& state) {
             out.entries.emplace_back(*old).kind = kind_of(last.kinds[old->kind].key, *node);
             ++old;
         } else {
+            const auto hardware = std::make_shared<const Hardware>(hardware_of(*node));
             out.entries.push_back({node, node->id(), model::available(*node), node->node_max_allocs(),
-                                   kind_of(kind_key(*node), *node),
-                                   std::make_shared<const Hardware>(hardware_of(*node))});
+                                   kind_of(kind_key(*node, *hardware), *node), hardware});
             out.entries.back().has_gpus = out.entries.back().hardware->gpus > 0;
             out.entries.back().has_maintenance = node->has_maintenance();
             out.entries.back().disk_pressure = node->attributes().contains(model::kDiskPressure);
             out.entries.back().check_fails = node->attributes().contains(model::kNodeCheckFailure);
         }
     });
-    for (const auto& kind : out.kinds) count_gpus_per_card(*kind.sample, out.gpus_per_card);
+    for (const auto& kind : out.kinds) add_accelerators(*kind.sample, out);
     return out;
 }
 

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "model/device_model.h"
 #include "server-lite/scheduler/hardware/hardware.h"
 
 namespace drover::server {
@@ -32,7 +33,9 @@ struct NodeCache {
     Table<NodePtr> of;           // the node table that this was built from
     std::vector<Entry> entries;  // sorted by node ID
     std::vector<Kind> kinds;
-    // For each model of GPU, the fewest devices that a card with it has. It is above 1 for MIG instances.
+    model::AcceleratorTypes accelerator_types;
+    // For each model of accelerator, the fewest devices that a card with it has. It is above 1 for MIG
+    // instances.
     std::map<DeviceModel, int> gpus_per_card;
 };
 

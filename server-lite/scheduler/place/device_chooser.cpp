@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/place/device_chooser.h"
 
 #include "server-lite/scheduler/hardware/device_match.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {
@@ -28,6 +29,7 @@ DeviceChooser::DeviceChooser(const State& state, const model::Job& job, const mo
       spread_algorithm_(uses_spread_algorithm(state, job)),
       request_(HardwareRequest::of(group)) {
     request_.tenant = {job.namespace_(), isolation_of(state, job.namespace_()) != Isolation::Privileged};
+    request_.records_device_model = has(state, Feature::DeviceModel);
     for (const auto& task : request_.tasks) prefers_numa_ |= task.numa == HardwareRequest::Numa::Prefer;
     for (auto& devices : request_.device_requests) {
         wants_several_ |= request_.tasks[devices.task].info->resources().devices_size() > 1;
@@ -62,7 +64,7 @@ Fragmentation& DeviceChooser::fragmentation() const {
     if (!fragmentation_) {
         // The group counts as one more sample, since it may be the first of its kind.
         auto mix = state_.request_mix;
-        count_requests(mix, job_, group_, need_, 1);
+        count_requests(mix, job_, group_, node_cache_of(state_)->accelerator_types, need_, 1);
         fragmentation_ = std::make_unique<Fragmentation>(mix, job_.node_pool());
     }
     return *fragmentation_;

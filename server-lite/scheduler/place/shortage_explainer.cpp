@@ -21,13 +21,17 @@ constexpr int kPortsExaminedMax = 16;
 struct DeviceCount {
     bool has_some = false;
     int64_t free = 0;
-    int64_t usable = 0;  // less than `free` if the devices must share a NUMA node
+    int64_t usable = 0;  // less than `free` if the devices must share a NUMA node, or form no valid set
+    const ValidSets* unmet_sets = nullptr;
     int64_t unhealthy = 0;
     int64_t memory_left_mb = 0;  // the largest free memory on one shared device
 
     std::string text(const HardwareRequest::Option& option, const model::Node& node) const {
         auto out = fmt::format("node {} has {} free", node.name(), free);
-        if (usable < free) out += fmt::format(", but {} on another NUMA node", free - usable);
+        if (unmet_sets)
+            out += fmt::format(", but no valid set; it has {}", unmet_sets->describe());
+        else if (usable < free)
+            out += fmt::format(", but {} on another NUMA node", free - usable);
         if (option.memory_mb > 0 && free == 0 && memory_left_mb > 0)
             out += fmt::format(" ({} MiB requested, at most {} MiB left on one)", option.memory_mb,
                                memory_left_mb);
@@ -47,6 +51,7 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
         if (!share) continue;
         DeviceCount here{.has_some = true};
         std::map<int, int64_t> by_numa;
+        std::vector<size_t> free;
         for (size_t at = group.first; at < group.end; ++at) {
             const auto& device = hardware.devices[at];
             if (!instance_matches(*option.request, *group.info, device.info->id())) continue;
@@ -55,8 +60,18 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
                 std::max(here.memory_left_mb, parts[at] * group.info->sharing().memory_mb() / kDeviceParts);
             if (parts[at] < device_parts(*share)) continue;
             ++here.free;
+            free.push_back(at);
             if (!bound || device.numa != Hardware::kUnknown)
                 here.usable = std::max(here.usable, ++by_numa[bound ? device.numa : 0]);
+        }
+        // Counts the largest valid set that does not exceed the request.
+        if (const size_t wanted = device_count(*option.request); group.valid_sets && free.size() >= wanted) {
+            size_t size = wanted;
+            while (size > 0 && !group.valid_sets->choose(free, size)) --size;
+            if (size < wanted) {
+                here.unmet_sets = &*group.valid_sets;
+                here.usable = static_cast<int64_t>(size);
+            }
         }
         if (std::pair(here.usable, here.free) >= std::pair(most.usable, most.free)) most = here;
     }

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/quota/quota_dimension.h"
 
-#include "base/strings.h"
 #include "server-lite/scheduler/hardware/device_match.h"
 #include "server-lite/scheduler/hardware/hardware_offer.h"
 #include "server-lite/scheduler/hardware/node_cache.h"
 #include "server-lite/state/node_pools.h"
-#include "server-lite/state/request_mix.h"
 
 namespace drover::server {
 namespace {
@@ -52,7 +50,7 @@ LeastDevices least_for_request(const QuotaDemand& demand, const HardwareRequest:
                 int64_t counted = limit.of(
                     kind, capped_product(static_cast<uint64_t>(allocs), capped_product(width, parts)));
                 least = std::min(least, counted);
-                if (*share > 0 && devices.type() == kGpuDeviceType) {
+                if (*share > 0 && model::is_accelerator(devices)) {
                     may_share = true;
                     counted = limit.of(
                         kind, capped_product(gpus_to_add(used, kind, allocs, width, parts), kDeviceParts));
@@ -213,15 +211,21 @@ int64_t QuotaDemand::of(const QuotaDimension& dimension, const QuotaUse& used) c
 }
 
 double gpus_needed(const State& state, const model::Job& job, const model::TaskGroup& group) {
-    model::RequestedDevice any_gpu;
-    any_gpu.set_name(std::string(kGpuDeviceType));
-    const auto least = least_devices({state, job, {{&group, 1}}}, {"", "", 0, nullptr, &any_gpu}, {});
-    if (const int64_t parts = least.whole + least.shares) return static_cast<double>(parts) / kDeviceParts;
-    double count = 0;  // no node has a matching GPU
+    const auto wants_devices = [](const model::Task& task) { return !task.resources().devices().empty(); };
+    if (std::ranges::none_of(group.tasks(), wants_devices)) return 0;
+    const auto nodes = node_cache_of(state);
+    int64_t parts = 0;
+    for (const auto& type : nodes->accelerator_types) {
+        model::RequestedDevice any;
+        any.set_name(type);
+        const auto least = least_devices({state, job, {{&group, 1}}}, {"", "", 0, nullptr, &any}, {});
+        parts = capped_product(1, parts + least.whole + least.shares);
+    }
+    if (parts > 0) return static_cast<double>(parts) / kDeviceParts;
+    double count = 0;  // no node has a matching accelerator
     for (const auto& task : group.tasks())
         for (const auto& device : task.resources().devices())
-            if (const auto name = split(device.name(), '/');
-                !name.empty() && name[name.size() > 1 ? 1 : 0] == kGpuDeviceType)
+            if (model::requests_accelerator(device, nodes->accelerator_types))
                 count += static_cast<double>(device_count(device));
     return count;
 }

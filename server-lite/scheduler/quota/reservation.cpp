@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/clock.h"
+#include "model/device_model.h"
 #include "model/status.h"
 
 namespace drover::server {
@@ -30,6 +31,7 @@ void raise_usage(NodeUsage& usage, const NodeUsage& peak, const model::Node& nod
     raise(usage.allocs, peak.allocs, node.node_max_allocs());
     for (const auto& [key, held] : peak.devices) {
         raise(usage.devices[key].parts, held.parts, kDeviceParts);
+        usage.devices[key].identity = held.identity;
         unite(usage.devices[key].tenants, held.tenants);
     }
     for (const auto& [numa, mb] : peak.bound_memory_mb) raise(usage.bound_memory_mb[numa], mb, mb);
@@ -37,12 +39,24 @@ void raise_usage(NodeUsage& usage, const NodeUsage& peak, const model::Node& nod
     unite(usage.cores, peak.cores);
 }
 
-std::set<std::string> device_ids_of(const model::Allocation& alloc) {
-    std::set<std::string> ids;
+std::vector<model::DeviceIdentity> devices_held_by(const model::Allocation& alloc) {
+    std::vector<model::DeviceIdentity> devices;
     for (const auto& [name, task] : alloc.allocated_resources().tasks())
         for (const auto& given : task.devices())
-            ids.insert(given.device_ids().begin(), given.device_ids().end());
-    return ids;
+            for (int i = 0; i < given.device_ids_size(); ++i) devices.push_back(model::identity_of(given, i));
+    return devices;
+}
+
+bool is_healthy_on(const model::Node& node, const model::DeviceIdentity& device) {
+    const auto is_it = [&](const model::NodeDevice& one) { return one.id() == device.id && one.healthy(); };
+    return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
+        return std::ranges::any_of(group.instances(), is_it);
+    });
+}
+
+bool overlaps(const model::DeviceIdentity& a, const model::DeviceIdentity& b) {
+    const model::DeviceList unlisted;
+    return unlisted.is_same(a, b) || unlisted.exclude_each_other(a, b);
 }
 
 }  // namespace
@@ -96,18 +110,17 @@ bool is_intact(const State& state, const model::Forecast& reservation) {
     for (const auto& placed : reservation.placements()) {
         const auto node = state.node(placed.node_id());
         if (!node) return false;
-        auto devices = device_ids_of(placed);
+        const auto devices = devices_held_by(placed);
+        if (devices.empty()) continue;
         for (const auto& record : state.node_allocs(node->id())) {
             const bool stays = record->brief.create_time >= reservation.made_at() ||
                                expected_end(*record, reservation.made_at()).time == kNeverEnds;
             if (!stays || !holds_resources(*record)) continue;
-            for (const auto& id : device_ids_of(*record->alloc))
-                if (devices.contains(id)) return false;
+            const auto held = devices_held_by(*record->alloc);
+            if (std::ranges::find_first_of(held, devices, overlaps) != held.end()) return false;
         }
-        for (const auto& group : node->node_resources().devices())
-            for (const auto& instance : group.instances())
-                if (instance.healthy()) devices.erase(instance.id());
-        if (!devices.empty()) return false;
+        if (!std::ranges::all_of(devices, [&](const auto& one) { return is_healthy_on(*node, one); }))
+            return false;
     }
     return true;
 }

@@ -70,13 +70,16 @@ export function nodeState(node) {
 
 export const tasksOf = (alloc) => Object.values(alloc.AllocatedResources?.Tasks ?? {});
 
-// Lists the devices assigned to an allocation, as {id, type, share, memory, enforced}.
+// Takes a device group of a node or an allocation. Older clients and plugins state no class.
+const isAccelerator = (group) => (group.Class ? group.Class === 'accelerator' : group.Type === 'gpu');
+
+// Lists the devices assigned to an allocation, as {id, accelerator, share, memory, enforced}.
 export const devicesOf = (alloc) =>
   tasksOf(alloc).flatMap((task) =>
     (task.Devices ?? []).flatMap((given) =>
       (given.DeviceIDs ?? []).map((id) => ({
         id,
-        type: given.Type,
+        accelerator: isAccelerator(given),
         share: given.Share || 1,
         memory: given.MemoryMB,
         enforced: given.Enforced,
@@ -117,7 +120,7 @@ export function takes(alloc) {
     taken.set(alloc, {
       cpu: peak(alloc, (task) => task.Cpu?.CpuShares),
       memory: peak(alloc, (task) => task.Memory?.MemoryMB),
-      gpu: sum(devicesOf(alloc), (device) => (device.type === 'gpu' ? device.share : 0)),
+      gpu: sum(devicesOf(alloc), (device) => (device.accelerator ? device.share : 0)),
     });
   }
   return taken.get(alloc);
@@ -129,7 +132,11 @@ export const nodeDevices = (node) =>
   (node.NodeResources?.Devices ?? [])
     .flatMap((group) => (group.Instances ?? []).map((instance) => ({ ...instance, group })))
     .sort((a, b) => (slot(a) > slot(b)) - (slot(a) < slot(b)));
-export const gpusOf = (node) => nodeDevices(node).filter((device) => device.group.Type === 'gpu');
+// Leaves out the parts of a listed device, which are the same capacity.
+export function gpusOf(node) {
+  const all = nodeDevices(node).filter((device) => isAccelerator(device.group));
+  return all.filter((device) => !all.some(({ ID }) => ID === device.Parent));
+}
 
 export const capacity = (node) => ({
   cpu: (node.NodeResources?.Cpu?.CpuShares ?? 0) - (node.ReservedResources?.Cpu?.CpuShares ?? 0),
@@ -149,6 +156,18 @@ export const holders = (allocs) =>
     allocs.flatMap((alloc) => devicesOf(alloc).map((device) => ({ ...device, alloc }))),
     (held) => held.id,
   );
+
+// Like holders(), for the node's gpusOf(). A part of one counts as a share of it.
+export function gpuHolders(node, allocs) {
+  const parts = groupBy(
+    nodeDevices(node).filter((device) => device.Parent),
+    (device) => device.Parent,
+  );
+  const held = holders(allocs);
+  const ofParts = (own = []) =>
+    own.flatMap(({ ID }) => held.get(ID) ?? []).map((one) => ({ ...one, share: one.share / own.length }));
+  return new Map(gpusOf(node).map(({ ID }) => [ID, [...(held.get(ID) ?? []), ...ofParts(parts.get(ID))]]));
+}
 
 export const jobKey = (alloc) => `${alloc.JobID}@${alloc.Namespace}`;
 

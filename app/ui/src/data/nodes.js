@@ -3,7 +3,7 @@
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { json, v1 } from './api.js';
 import { topics, useAllocs, useLinked, useQuery } from './live.js';
-import { capacity, groupBy, isActive, sum, takes } from './model.js';
+import { capacity, gpuHolders, groupBy, isActive, sum, takes } from './model.js';
 import { usePolled } from './polling.js';
 import { useWork } from './signal.js';
 import { onEvent } from './stream.js';
@@ -16,7 +16,10 @@ export function load(node, allocs) {
     ...node,
     allocs,
     whole: capacity(node),
-    reserved: Object.fromEntries(['cpu', 'memory', 'gpu'].map(reserved)),
+    reserved: {
+      ...Object.fromEntries(['cpu', 'memory'].map(reserved)),
+      gpu: sum([...gpuHolders(node, allocs).values()].flat(), (held) => held.share),
+    },
   };
 }
 

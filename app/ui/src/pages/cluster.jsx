@@ -7,9 +7,9 @@ import {
   RESOURCES,
   compare,
   count,
+  gpuHolders,
   gpusOf,
   groupBy,
-  holders,
   jobColours,
   jobKey,
   matcher,
@@ -36,19 +36,13 @@ const byColour = (allocs, colour) => inOrder(groupBy(allocs, (alloc) => colour(j
 const partsOf = (coloured, key) => coloured.map(([colour, allocs]) => [taken(allocs, key), colour]);
 
 function Gpus({ node, colour }) {
-  const held = holders(node.allocs);
+  const held = gpuHolders(node, node.allocs);
   return (
     <span class="gpus">
       {gpusOf(node).map(({ ID, Healthy }) => {
-        const parts = (held.get(ID) ?? []).map(({ share, alloc }) => [share, colour(jobKey(alloc))]);
-        const label = `${ID}: ${
-          !Healthy
-            ? 'unhealthy'
-            : (held
-                .get(ID)
-                ?.map(({ alloc }) => alloc.Name)
-                .join(', ') ?? 'free')
-        }`;
+        const parts = held.get(ID).map(({ share, alloc }) => [share, colour(jobKey(alloc))]);
+        const names = held.get(ID).map(({ alloc }) => alloc.Name);
+        const label = `${ID}: ${Healthy ? names.join(', ') || 'free' : 'unhealthy'}`;
         return <Bar parts={Healthy ? parts : [[1, 'var(--sick)']]} whole={1} label={label} />;
       })}
     </span>

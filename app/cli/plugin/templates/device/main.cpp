@@ -33,6 +33,7 @@ class Plugin final : public sdk::DevicePlugin {
 
     Result<std::vector<sdk::DeviceGroup>> fingerprint() override {
         sdk::DeviceGroup group{.vendor = "@NAME@", .type = "node", .name = "node"};
+        group.device_class = sdk::DeviceClass::Other;  // or Accelerator
         for (const std::string& path : paths()) {
             const bool there = exists(path);
             group.devices.push_back(
