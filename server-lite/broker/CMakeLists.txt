@@ -14,4 +14,5 @@ drover_server_module(
     queue_order.cpp
     queue_report.cpp
     rejection_tracker.cpp
+    reservation_precedence.cpp
 )

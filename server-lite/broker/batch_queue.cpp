@@ -245,7 +245,7 @@ bool BatchQueue::defers_claim(const Waiting& holder, const State& state) {
            std::ranges::any_of(queue_ | std::views::values, could_claim);
 }
 
-BatchQueue::Precedence BatchQueue::precedence_of(const Waiting* waiting, const State& state) {
+Precedence BatchQueue::precedence_of(const Waiting* waiting, const State& state) {
     if (!waiting || state.quotas.empty()) return {};
     return {is_covered(*waiting, state), defers_claim(*waiting, state)};
 }
@@ -260,47 +260,34 @@ void BatchQueue::reopen_demoted(const State& state) {
     });
 }
 
-// A reservation binds the jobs behind its own in the queue, except where a guarantee decides. Each exception
-// applies in both directions, or two jobs would wait for each other.
 model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eval, const State& state) {
     model::QueueContext context;
     if (reserving_.empty() || !takes(eval, state)) return context;
-    const auto ns = state.namespaces.get(eval.namespace_());
-    const bool respects_batch = !is_service(eval) || (ns && ns->runs().queue_gpu_services());
-    // Waiting work must not hold up the replacements and updates of a service that runs.
-    const bool is_serving = !respects_batch && state.job_of_live_alloc(eval.namespace_(), eval.job_id());
     QueueEntry entry = has_turn(eval.id())
                            ? QueueEntry(current_->waiting)
                            : order_.entry_for(std::make_shared<model::Evaluation>(eval), state, now_);
     if (is_service(eval) && !has_turn(eval.id())) entry.age_level = 0;  // running for long is not waiting
     const QueueRank rank = order_.rank_of(entry);
-    const Precedence own = precedence_of(find(rank.job), state);
+    const auto ns = state.namespaces.get(eval.namespace_());
+    const bool respects_batch = !is_service(eval) || (ns && ns->runs().queue_gpu_services());
+    const Contender job{
+        .is_service = is_service(eval),
+        .priority = entry.priority,
+        .precedence = precedence_of(find(rank.job), state),
+        .respects_batch = respects_batch,
+        .is_serving = !respects_batch && state.job_of_live_alloc(eval.namespace_(), eval.job_id())};
     const auto quota = quota_name_of(state, eval.namespace_());
     for (const auto& id : reserving_) {
         if (id == rank.job) continue;
         const auto& other = *find(id);
-        const Precedence theirs = precedence_of(&other, state);
-        if (theirs != Precedence()) promoted_[id] = theirs;
-        const bool is_ahead = order_.rank_of(other) < rank;
-        const bool respected = !is_serving && (respects_batch || is_service(*other.eval));
-        bool binds = is_ahead && respected;
-        if (other.forecast->quota() == quota) {
-            // A team's guarantee is for its services first, but does not overrule its priorities.
-            if (is_service(*other.eval) && !is_service(eval) && theirs.covered &&
-                other.priority >= entry.priority)
-                binds = true;
-            if (is_service(eval) && !is_service(*other.eval) && own.covered &&
-                entry.priority >= other.priority)
-                binds = false;
-        } else {
-            // A job that defers a claim takes the place of the covered job.
-            if (theirs.defers_claim || own.defers_claim)
-                binds = theirs.defers_claim && (is_ahead || !own.defers_claim);
-            // Whatever its rank, a covered job would evict the borrowers that it finds there. It overrides
-            // their reservations by itself.
-            binds = binds || (theirs.covered && (respected || (other.forecast->reclaims() && !is_serving)));
-        }
-        if (binds) *context.add_reservations() = *other.forecast;
+        const ReservationHolder holder{.is_service = is_service(*other.eval),
+                                       .priority = other.priority,
+                                       .precedence = precedence_of(&other, state),
+                                       .is_ahead = order_.rank_of(other) < rank,
+                                       .shares_quota = other.forecast->quota() == quota,
+                                       .reclaims = other.forecast->reclaims()};
+        if (holder.precedence != Precedence()) promoted_[id] = holder.precedence;
+        if (reservation_binds(holder, job)) *context.add_reservations() = *other.forecast;
     }
     return context;
 }
@@ -324,9 +311,13 @@ model::QueueContext BatchQueue::context_for(const model::Evaluation& eval, const
     attempts_[queued_job_id(eval)] = {freed_.epoch()};
     auto context = reservations_before(eval, state);
     context.set_only_covered(must_wait_for_claims(eval, state));
+    // Any evaluation of the waiting version continues its claim, or it could take work that its turns must spare.
+    const auto job = state.job(eval.namespace_(), eval.job_id());
+    if (const auto* waiting = find(queued_job_id(eval));
+        waiting && waiting->job && job && waiting->job->job_modify_index() == job->job_modify_index())
+        context.set_covered_since(waiting->covered_since);
     if (!has_turn(eval.id())) return context;
     context.set_waiting_since(current_->waiting.since);
-    context.set_covered_since(current_->waiting.covered_since);
     context.set_allocations_max(current_->allocations_max);
     context.set_wants_forecast(current_->wants_forecast);
     if (const auto& previous = current_->waiting.forecast; previous && current_->wants_forecast)

@@ -17,6 +17,7 @@
 #include "server-lite/broker/covered_jobs.h"
 #include "server-lite/broker/freed_capacity.h"
 #include "server-lite/broker/queue_order.h"
+#include "server-lite/broker/reservation_precedence.h"
 
 namespace drover::server {
 
@@ -89,12 +90,6 @@ class BatchQueue {
         bool wants_forecast = false;
         bool claims = false;          // it has the turn because a guarantee covers it
         int64_t allocations_max = 0;  // 0: no limit
-    };
-
-    // Why a job's reservation can bind jobs that are ahead of it.
-    struct Precedence {
-        bool covered = false, defers_claim = false;
-        bool operator==(const Precedence&) const = default;
     };
 
     // What is known of a scheduler run until its blocked evaluation arrives.
