@@ -143,6 +143,10 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
     const auto quota = quota_forecast(eval);
     if (quota.outcome() != model::Forecast::UNKNOWN && forecast.outcome() != model::Forecast::NEVER_FITS)
         return as(quota.outcome() == model::Forecast::QUOTA ? "quota" : "never-fits", quota.description());
+    if (awaits_restore(eval))
+        return as(
+            "nodes",
+            "waiting for nodes that are missing since the restore; see drover operator snapshot status");
     if (const auto avoidance = describe_avoidance(eval); !avoidance.empty())
         return as("failed-node", avoidance);
     for (const auto& [group, metric] : eval.failed_tg_allocs()) {

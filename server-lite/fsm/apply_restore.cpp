@@ -45,6 +45,7 @@ void list_kept_allocs(const State& state, const model::NodeInventory& inventory,
         // A canary runs beside the allocation that has the data.
         kept.set_sticky_data(held.sticky_data() && !alloc.deployment_status().canary());
         kept.set_replaced(!alloc.next_allocation().empty());
+        kept.set_ended(has(state, Feature::KeptEndings) && model::terminal(alloc));
     }
     std::erase_if(all, [&](const auto& kept) { return state.alloc(kept.id()) != nullptr; });
     std::ranges::stable_sort(all, std::greater(), [](const model::KeptAllocation& kept) {

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "model/gangs.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/scheduler/forecast_nodes.h"
 #include "server-lite/scheduler/forecast_quota.h"
@@ -44,7 +45,7 @@ class Forecaster {
     }
 
     model::Forecast run() {
-        if (exceeds_quota(failed_) || demand_.groups.empty()) return out_;
+        if (exceeds_quota(failed_) || demand_.groups.empty() || awaits_restore(failed_)) return out_;
         read_quota();
         lacks_only_quota_ = waits_for_quota_alone(failed_);
         for (const auto& demand : demand_.steps)
@@ -406,6 +407,13 @@ model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
         forecast.set_description(std::move(change));
     }
     return forecast;
+}
+
+bool awaits_restore(const model::Evaluation& eval) {
+    return std::ranges::any_of(eval.failed_tg_allocs(), [](const auto& group) {
+        return std::ranges::count(group.second.shortages(), model::ShortageKind::Restore,
+                                  model::shortage_kind) > 0;
+    });
 }
 
 }  // namespace drover::server

@@ -14,4 +14,7 @@ model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
 // UNKNOWN.
 model::Forecast quota_forecast(const model::Evaluation& failed);
 
+// Returns true if the evaluation's placements wait for nodes that are missing since a restore.
+bool awaits_restore(const model::Evaluation& eval);
+
 }  // namespace drover::server

@@ -261,6 +261,19 @@ Decision hold_for_dependencies(detail::Work& work, std::string reason) {
     return std::move(work.out);
 }
 
+// Nothing is freed when a minimum run time ends, so a job that waits for it needs a timer. The queue has its
+// own.
+void review_after_min_run_time(detail::Work& work) {
+    const int64_t at = work.placer->next_reclaim_time();
+    if (at == 0 || work.failed.empty()) return;
+    const auto& job = *work.job;
+    const auto needs_gpus = [&](const auto& group) { return gpus_needed(work.state, job, group) > 0; };
+    const bool is_queued =
+        job.type() == model::kJobTypeBatch ||
+        (job.type() == model::kJobTypeService && std::ranges::any_of(job.task_groups(), needs_gpus));
+    if (!is_queued) detail::evaluate_at(work, at, model::kTriggerQueuedAllocs);
+}
+
 // Returns nothing if `prefetch` needs another pass.
 std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& prefetch) {
     const auto& eval = *input.eval;
@@ -320,6 +333,7 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
             return failure(eval, fmt::format("scheduler {:?} failed on job {:?}: {}", (*scheduler)->name,
                                              eval.job_id(), error.what()));
         }
+        if (!input.prepare) review_after_min_run_time(work);
     } else if (model::runs_on_every_node(work.job ? work.job->type() : eval.type())) {
         detail::schedule_system(work);  // a job can be stopped whatever its own scheduler does
     } else {

@@ -72,7 +72,14 @@ DrainRule::DrainRule(const model::Job& job, const std::vector<AllocPtr>& job_all
             continue;
         }
         const int64_t limit = gang.empty() ? group.max_run_duration() : model::gang_time_limit(job, gang);
-        time_limit_ = std::max(time_limit_, limit > 0 ? limit : kNeverEnds);
+        const auto is_to_resume = [&](const AllocPtr& record) {
+            return record->brief.terminal() && record->alloc.task_group() == group.name() &&
+                   record->alloc->next_allocation().empty() && model::is_shut_down(*record->alloc);
+        };
+        // The deadline of a gang that resumes after a shutdown also covers its wait for the node.
+        const bool resumes = limit > 0 && !gang.empty() && std::ranges::any_of(job_allocs, is_to_resume);
+        const int64_t wait = resumes ? group.disconnect().lost_after() : 0;
+        time_limit_ = std::max(time_limit_, limit > 0 ? limit + wait : kNeverEnds);
     }
 }
 

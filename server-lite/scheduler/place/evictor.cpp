@@ -34,7 +34,10 @@ Evictor::Evictor(const State& state, const model::Job& job, const CandidateNodes
       preempts_(may_preempt(state.config(), job.type())) {}
 
 bool Evictor::may_reclaim(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const {
-    return guarantees_.yields(victim, claim, taken) && guarantees_.min_run_time_end(victim) <= now_;
+    if (!guarantees_.yields(victim, claim, taken)) return false;
+    const int64_t from = guarantees_.min_run_time_end(victim);
+    if (from > now_ && (next_reclaim_time_ == 0 || from < next_reclaim_time_)) next_reclaim_time_ = from;
+    return from <= now_;
 }
 
 bool Evictor::may_evict(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const {

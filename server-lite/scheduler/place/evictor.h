@@ -25,6 +25,8 @@ class Evictor {
 
     // Returns true if the job has either ground.
     bool enabled() const { return preempts_ || quota_.headroom().has_guarantee(); }
+    // Returns the earliest end of a minimum run time that has kept a claim from a borrower, or 0.
+    int64_t next_reclaim_time() const { return next_reclaim_time_; }
 
     // Returns a place on this node, with its victims, and adds its score to `metric`.
     std::optional<PlaceOption> evict_on(const PlaceRequest& request, GroupView& group,
@@ -78,6 +80,7 @@ class Evictor {
     const PlacementQuota& quota_;
     Seeded& seeded_;
     int64_t now_;
+    mutable int64_t next_reclaim_time_ = 0;
     bool preempts_;
     Guarantees guarantees_{state_, job_};
     Victims victims_{state_};

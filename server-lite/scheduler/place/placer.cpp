@@ -51,6 +51,10 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
 
 Placer::~Placer() = default;
 
+int64_t Placer::next_reclaim_time() const {
+    return evictor_->next_reclaim_time();
+}
+
 std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::AllocationMetric& metric) {
     // What the job's stopped allocations free may be reserved, and a new allocation has a new time limit.
     if (reserved_->is_outdated() && !keeps_gang_deadline(job_, request)) reserved_->withhold();

@@ -51,6 +51,7 @@ class Placer {
     // The best node, or none: then `metric` says why. It is filled either way. Where the configuration lets
     // the job preempt others, it does so only when no node has room.
     std::optional<PlaceOption> select(const PlaceRequest& request, model::AllocationMetric& metric);
+    int64_t next_reclaim_time() const;  // see Evictor
     // What the plan does meanwhile.
     void stopped(const AllocRecord& record);
     void restored(const AllocRecord& record);  // a stop was withdrawn

@@ -352,12 +352,15 @@ class Reconciler {
         desired.set_canary(static_cast<uint64_t>(missing));
     }
 
-    // Each promoted canary takes the place of the old allocation that has its name.
+    // Each promoted canary takes the place of the old allocation that has its name, even if either has
+    // failed.
     void stop_succeeded(Sorted& s, AllocNames& names) {
         std::set<std::string> taken;
-        for (const auto& [id, record] : s.keep)
-            if (runs_this_version(*record)) taken.insert(record->alloc->name());
-        for (auto* set : {&s.keep, &s.migrate})
+        const auto sets = {&s.keep, &s.migrate, &s.again, &s.lost};
+        for (const auto* set : sets)
+            for (const auto& [id, record] : *set)
+                if (runs_this_version(*record)) taken.insert(record->alloc->name());
+        for (auto* set : sets)
             std::erase_if(*set, [&](const auto& entry) {
                 const auto& record = entry.second;
                 if (runs_this_version(*record) || !taken.contains(record->alloc->name())) return false;

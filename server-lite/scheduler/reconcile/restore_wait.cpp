@@ -23,11 +23,17 @@ bool predecessor_is_unreported(const State& state, const PlaceWish& wish) {
     return node && node->restore().awaited();
 }
 
-// Returns true if a node has reported the last allocation that followed the wish's predecessor.
-bool successor_is_reported(const Work& work, const PlaceWish& wish) {
-    return std::ranges::any_of(kept_allocs(work.state, *work.job, wish.name), [&](const KeptOnNode& kept) {
-        return !kept.alloc->replaced() && kept.alloc->create_index() > wish.previous->brief.create_index;
+// Returns the reported allocations that followed the wish's predecessor, and had no successor themselves.
+std::vector<KeptOnNode> last_successors(const Work& work, const PlaceWish& wish) {
+    auto kept = kept_allocs(work.state, *work.job, wish.name);
+    std::erase_if(kept, [&](const KeptOnNode& one) {
+        return one.alloc->replaced() || one.alloc->create_index() <= wish.previous->brief.create_index;
     });
+    return kept;
+}
+
+bool successor_is_reported(const Work& work, const PlaceWish& wish) {
+    return !last_successors(work, wish).empty();
 }
 
 // Returns true if the replica has no allocation, or one that has ended without a known successor.
@@ -35,7 +41,10 @@ bool was_unplaced(const Work& work, const PlaceWish& wish) {
     if (wish.canary) return false;
     if (!wish.previous) return true;
     const auto& ended = wish.previous->brief;
-    if (successor_is_reported(work, wish)) return false;
+    // If they have all ended, the lost servers may have started the replica anew, without naming a
+    // predecessor.
+    if (const auto successors = last_successors(work, wish); !successors.empty())
+        return std::ranges::all_of(successors, [](const KeptOnNode& one) { return one.alloc->ended(); });
     if (is_cut_off(work.state.node(ended.node_id).get())) return true;
     if (!ended.server_terminal) return ended.client_status == model::kAllocClientFailed;
     return ended.stop_reason == model::STOP_ENDED_SINCE_SNAPSHOT ||
