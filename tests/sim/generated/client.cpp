@@ -62,7 +62,6 @@ void Client::exit_process(Attempt& attempt, Process& process, int64_t delay, int
     world.after(delay, [this, &attempt, &process, code] {
         if (!process.running) return;
         process.told_to_stop |= shutting_down_ && process.task != "poststop";
-        attempt.met_shutdown |= shutting_down_ && process.task != "poststop";
         ledger.exit(attempt, process, code);
         if (runners.contains(attempt.id)) runners.at(attempt.id)->deliver_exits();
     });
@@ -134,6 +133,7 @@ void Client::advance_shutdown(int seconds) {
     for (const auto& [id, runner] : runners) {
         if (seconds % 60 == 0 && seconds <= 120)
             runner->input(NodeShutdown{static_cast<NodeShutdown::Urgency>(seconds / 60)});
+        runner->attempt.met_shutdown |= runner->attempt.reported_at == 0;
         stopped = stopped && runner->machine().stopped_for_shutdown(runner->views());
     }
     if (!stopped && seconds < 200) return after(kSecond, [this, seconds] { advance_shutdown(seconds + 1); });

@@ -47,6 +47,34 @@ Cluster::~Cluster() {
     for (auto& client : clients) client.kill_agent();
 }
 
+// Adds chip-0 to chip-3, of which a task needs connected ones, and their cores chip-0a and so on.
+void Cluster::add_chip_ring(model::Node& node) {
+    constexpr int kChips = 4;
+    const auto add_group = [&](const char* name) {
+        auto* group = node.mutable_node_resources()->add_devices();
+        group->set_vendor("acme");
+        group->set_type("npu");
+        group->set_name(name);
+        group->set_plugin("ring");
+        group->set_device_class("accelerator");
+        return group;
+    };
+    auto *chips = add_group("chip"), *cores = add_group("core");
+    chips->mutable_valid_sets()->set_connected(true);
+    for (int i = 0; i < kChips; ++i) {
+        auto& chip = *chips->add_instances();
+        chip.set_id(fmt::format("chip-{}", i));
+        chip.set_healthy(true);
+        (*chip.mutable_locality()->mutable_links())[fmt::format("chip-{}", (i + 1) % kChips)] = 1;
+        for (const char* suffix : {"a", "b"}) {
+            auto& core = *cores->add_instances();
+            core.set_id(chip.id() + suffix);
+            core.set_healthy(true);
+            core.set_parent(chip.id());
+        }
+    }
+}
+
 void Cluster::add_client(const Step& settings) {
     auto node = simulated_node(world, fmt::format("n{}", clients.size()), 4, 1000, 2048);
     add_simulated_driver(node, "raw_exec");
@@ -55,6 +83,7 @@ void Cluster::add_client(const Step& settings) {
     memory.set_int_(16384);
     memory.set_unit("MiB");
     node.mutable_node_resources()->mutable_devices(0)->mutable_sharing()->set_memory_mb(memory.int_());
+    if (settings.has("chips")) add_chip_ring(node);
     node.mutable_attributes()->insert({{"drover.feature_level", std::to_string(model::kFeatureLevel)},
                                        {model::kNodeInstanceAttribute, node.name()},
                                        {"os.signals", "SIGUSR1"},

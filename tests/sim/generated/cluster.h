@@ -60,6 +60,7 @@ class Cluster {
     Observer observer{*this};
 
  private:
+    static void add_chip_ring(model::Node& node);
     void add_client(const Step& settings);
     mutable StatePtr state_;
 };

@@ -41,6 +41,8 @@ const std::vector<JobFeature> kJobFeatures = {
     {"sbSB", "gpus=1|2"},
     {"sbSB", "gpus=1 gpu-share=5|8"},
     {"sbSB", "cores=1|2"},
+    {"sbSB", "chips=1|2|2"},
+    {"sbSB", "chip-cores=1|3"},
     {"sb", "volume"},
     {"sbS", "disk=sticky|migrate"},
     {"sb", "placement=distinct|spread|affinity|pinned"},
@@ -201,6 +203,9 @@ class Generator {
         const auto fails_server = [](const auto& steps) { return steps[0] == "kill-leader"; };
         if (std::ranges::any_of(operations_, fails_server) && pick(4) == 0)
             scenario[0].settings["servers"] = "3";
+        const auto uses_chips = [](const JobFeature& one) { return one.settings.starts_with("chip"); };
+        if (!has_teams_ && std::ranges::any_of(features_, uses_chips))
+            scenario[0].settings.merge(choose("cluster chips").settings);
         if (has_teams_) add_teams(scenario);
         if (routine_ && pick(3) == 0) {
             types_["migration"] = 'b';

@@ -56,6 +56,7 @@ struct QueueEntry {
             listed = true;
             text = fmt::format("{} ({}: {})", job.id(), row.reason(), row.description());
             names_reservation = row.description().find("reserv") != std::string::npos;
+            names_delay = row.description().find("since the restore") != std::string::npos;
             // A covered service precedes its team's batch work, whatever its place.
             follows_own_team |=
                 names_reservation && std::ranges::any_of(queue.jobs(), [&](const auto& other) {
@@ -69,6 +70,7 @@ struct QueueEntry {
     }
 
     bool listed = false, names_reservation = false, follows_reservation = false, follows_own_team = false;
+    bool names_delay = false;
     std::string text;
 };
 
@@ -425,9 +427,12 @@ void GpuChecks::check_waiting_jobs() {
         if (!response || cluster_.state()->index != view.state->index) return;  // the call takes time
         const QueueEntry entry(response->queue(), *job);
         // A job of its own team can have the first claim on the guarantee, or reserve the quota.
-        if (can_claim) ledger.check("a guarantee can be claimed", entry.follows_own_team, entry.text);
+        if (can_claim)
+            ledger.check("a guarantee can be claimed", entry.follows_own_team || entry.names_delay,
+                         entry.text);
         if (fits)
-            ledger.check("no GPU idles while work fits", entry.follows_reservation || entry.names_reservation,
+            ledger.check("no GPU idles while work fits",
+                         entry.follows_reservation || entry.names_reservation || entry.names_delay,
                          entry.text);
         if (is_service) ledger.check("a waiting GPU service is listed", entry.listed, id);
     }

@@ -114,6 +114,8 @@ class JobFile {
         add("gpus", "device '" + device + "' {; count = %");
         if (step_.has("gpus")) add("gpu-share", "memory = '% GiB'");
         add("gpus", "}");
+        add("chips", "device 'acme/npu/chip' { count = % }");
+        add("chip-cores", "device 'acme/npu/core' { count = % }");
         add("}");
         add("leader", "leader = true");
         add("requeue", "init {}");

@@ -16,7 +16,10 @@ std::map<std::string, double> locks_of(const Attempt& attempt) {
     const auto& task = given.tasks().at("main");
     for (const auto core : task.cpu().reserved_cores()) locks[fmt::format("core {}", core)] = 1;
     for (const auto& device : task.devices())
-        for (const auto& id : device.device_ids()) locks[id] = device.share() > 0 ? device.share() : 1;
+        for (const auto& id : device.device_ids()) {
+            locks[id] = device.share() > 0 ? device.share() : 1;
+            if (device.name() == "chip") locks[id + "a"] = locks[id + "b"] = 1;
+        }
     if (!attempt.group().volumes().empty()) locks["volume"] = 1;
     return locks;
 }
@@ -159,6 +162,10 @@ void Ledger::check_overlap(const Attempt& attempt, const Attempt& other, const s
 
 void Ledger::check_resources(const Attempt& attempt) {
     if (locks_of(attempt).empty()) return;
+    for (const auto& given : attempt.alloc->allocated_resources().tasks().at("main").devices())
+        if (given.name() == "chip" && given.device_ids_size() == 2)  // opposite chips of the ring are 2 apart
+            check("devices form a valid set",
+                  (given.device_ids(0).back() - given.device_ids(1).back()) % 2 != 0, describe(attempt));
     std::map<std::string, double> used;
     for (const auto& [id, other] : attempts)
         if (other.node == attempt.node && other.runs())

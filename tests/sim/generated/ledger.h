@@ -45,9 +45,10 @@ struct Attempt {
     int64_t reported_at = 0;  // when the servers stored its end
     int64_t taken_at = 0;     // when an update, a drain or a rolling restart last took it out of service
     int64_t restart_began_at = 0;
-    int64_t requeued_at = 0;    // when a shutdown last requeued it in place
-    bool shut_down = false;     // a shutdown ended it, and its gang is to resume
-    bool met_shutdown = false;  // one stopped a task, even if a stop or a power loss came in between
+    int64_t requeued_at = 0;  // when a shutdown last requeued it in place
+    bool shut_down = false;   // a shutdown ended it, and its gang is to resume
+    bool met_shutdown =
+        false;  // one began before its end was known, even if a stop or a power loss came in between
     bool setup_failed = false, check_failed = false;  // its node's
     bool was_healthy = false, has_been_healthy = false, stopped_by_hand = false;
     bool displaces_healthy = false;  // an update placed it instead of one that had been healthy
