@@ -48,8 +48,7 @@ class CapabilitiesTest : public AgentTest {
         mount.host_path = "/opt/gpu";
         return mount;
     }
-    static Result<sdk::DeviceReservation> reserve_mount(const model::AllocatedDeviceResource&,
-                                                        const sdk::DeviceClaim&) {
+    static Result<sdk::DeviceReservation> reserve_mount(const model::AllocatedDeviceResource&) {
         sdk::DeviceReservation out;
         out.mounts.push_back(mount());
         return out;
@@ -172,8 +171,7 @@ TEST_F(CapabilitiesTest, FifosOfAnEarlierVersionStayWhereTheyAre) {
 TEST_F(CapabilitiesTest, DevicesGoIntoTheConfig) {
     give_devices();
     std::vector<std::string> asked;
-    driver_->reserve = [&](const model::AllocatedDeviceResource& given,
-                           const auto&) -> Result<sdk::DeviceReservation> {
+    driver_->reserve = [&](const model::AllocatedDeviceResource& given) -> Result<sdk::DeviceReservation> {
         asked.assign(given.device_ids().begin(), given.device_ids().end());
         sdk::DeviceReservation out;
         out.env["GPUS"] = "0,1";
@@ -193,7 +191,7 @@ TEST_F(CapabilitiesTest, DevicesGoIntoTheConfig) {
 TEST_F(CapabilitiesTest, DevicesAreInTheConfigThatRecoversTheTask) {
     give_devices();
     int asked = 0;
-    driver_->reserve = [&](const auto&, const auto&) -> Result<sdk::DeviceReservation> {
+    driver_->reserve = [&](const auto&) -> Result<sdk::DeviceReservation> {
         sdk::DeviceReservation out;
         out.env["GPUS"] = fmt::format("answer {}", ++asked);
         out.mounts.push_back(mount());
@@ -221,7 +219,7 @@ TEST_F(CapabilitiesTest, DevicesAreInTheConfigThatRecoversTheTask) {
 }
 TEST_F(CapabilitiesTest, ADevicePluginsRefusalIsTheTasks) {
     give_devices();
-    driver_->reserve = [](const auto&, const auto&) -> Result<sdk::DeviceReservation> {
+    driver_->reserve = [](const auto&) -> Result<sdk::DeviceReservation> {
         return make_error(Code::Internal, "busy");
     };
     expect_refused("failed to reserve device acme/gpu/x1 [0, 1]: busy");

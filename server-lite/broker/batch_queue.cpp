@@ -311,7 +311,8 @@ model::QueueContext BatchQueue::context_for(const model::Evaluation& eval, const
     attempts_[queued_job_id(eval)] = {freed_.epoch()};
     auto context = reservations_before(eval, state);
     context.set_only_covered(must_wait_for_claims(eval, state));
-    // Any evaluation of the waiting version continues its claim, or it could take work that its turns must spare.
+    // Any evaluation of the waiting version continues its claim, or it could take work that its turns must
+    // spare.
     const auto job = state.job(eval.namespace_(), eval.job_id());
     if (const auto* waiting = find(queued_job_id(eval));
         waiting && waiting->job && job && waiting->job->job_modify_index() == job->job_modify_index())

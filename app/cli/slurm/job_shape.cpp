@@ -6,7 +6,6 @@
 #include <algorithm>
 
 #include "base/strings.h"
-#include "model/device_model.h"
 
 namespace drover::cli::slurm {
 namespace {
@@ -36,7 +35,7 @@ Status read_gres(const Options& options, Counts& c) {
             return options.invalid("gres",
                                    "devices of different types, as in gpu:2, gpu:a100:2 or gpu:1,fpga:1");
         one.count = parse_int(count).value_or(1);
-        if (one.type == model::kGpuType) {
+        if (one.type == "gpu") {  // Slurm's own name, which --gpus requests too
             c.gpus_per_node = std::max(c.gpus_per_node, one.count);
             if (!one.model.empty()) c.gpu_model = one.model;
         } else if (one.count > 0) {
