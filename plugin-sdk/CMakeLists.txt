@@ -19,12 +19,16 @@ target_include_directories(drover_sdk_wire PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/in
 
 drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
   SRCS
+    process/init_client.cpp
     process/process_driver.cpp
     process/remote_driver.cpp
     process/remote_lifecycle.cpp
     process/remote_logs.cpp
     process/remote_polling.cpp
     process/remote_task.cpp
+    process/root_guard.cpp
+    process/runtime_driver.cpp
+    process/sandbox_files.cpp
     process/task_index.cpp
     process/timers.cpp
     server/device_service.cpp
@@ -34,6 +38,7 @@ drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
     server/handshake.cpp
     server/sample_rounds.cpp
     server/serve.cpp
+    server/stdout_claim.cpp
     server/streams.cpp
     server/unary_call.cpp
     server/work_lane.cpp
@@ -90,6 +95,8 @@ drover_test(NAME sdk_process_driver DEPS plugin-sdk cgroup base
     process/process_driver_test.cpp
     process/remote_driver_test.cpp
     process/remote_task_test.cpp
+    process/root_guard_test.cpp
+    process/runtime_driver_test.cpp
 )
 drover_test(NAME sdk_server DEPS plugin-sdk
   SRCS

@@ -73,6 +73,17 @@ Status make_mount_points(const Bundle& bundle) {
     return {};
 }
 
+// Returns true if a mount's target is missing from a read-only directory of the root, where the runtime
+// cannot create it.
+bool lacks_mount_points(const std::vector<sdk::Mount>& mounts, const HostView& host) {
+    if (mounts.empty()) return false;
+    const auto view = view_of(host);
+    return std::ranges::any_of(mounts, [&](const sdk::Mount& mount) {
+        const std::string target = host_path(mount.task_path, view);
+        return !target.empty() && !path_exists(target);  // trusted path: existence check only
+    });
+}
+
 Status open_root_to_all_users(const Bundle& bundle) {
     DROVER_TRY(const auto dir, Directory::open(bundle.root));
     return dir.self().set_mode(01777);
@@ -353,8 +364,10 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(const auto edits, cdi::load_edits(task.cdi_devices));
     EtcFiles etc_files = generate_etc_files(task, host);
     const bool has_user_namespace = !plugin.userns_host_ids.empty() && isolation.userns_mode != "host";
-    const bool has_layers = isolation.readonly_rootfs == false ||
-                            (!has_user_namespace && (!edits.mounts.empty() || !edits.hooks.empty()));
+    const bool needs_mount_points = lacks_mount_points(task.mounts, host);
+    const bool has_layers =
+        isolation.readonly_rootfs == false ||
+        (!has_user_namespace && (needs_mount_points || !edits.mounts.empty() || !edits.hooks.empty()));
     const bool etc_has_layer =
         has_layers && std::ranges::count(host.entries, "/etc", &HostView::Entry::destination) > 0;
     if (isolation.image_dir.empty() && !etc_has_layer)
@@ -362,7 +375,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, files));
     DROVER_CHECK(apply_cdi_edits(edits, host, bundle));
     open_given_devices(task, bundle);
-    const bool edits_root = !edits.mounts.empty() || !bundle.hooks.empty();
+    const bool edits_root = needs_mount_points || !edits.mounts.empty() || !bundle.hooks.empty();
     const std::vector<ViewEntry> view = view_of(bundle, host);
     DROVER_CHECK(check_work_dir(bundle.work_dir, view));
     DROVER_TRY(bundle.args, command_line(view, bundle));
@@ -415,10 +428,10 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
 Error ContainerDriver::explain(Error error, const std::string& task_id) {
     error = explain_launch(std::move(error), bundle_dir(task_id));
     std::string told = error.message();
-    if (told.find("mkdir ") == std::string::npos || !ends_with(told, "read-only file system")) return error;
+    if (told.find("mount") == std::string::npos || !ends_with(told, "read-only file system")) return error;
     told +=
-        " (a mount point inside a host directory must already exist; create it, or set readonly_rootfs = "
-        "false)";
+        " (a mount point must already exist inside a read-only volume, and with a user namespace also inside "
+        "a host directory; create it)";
     return Error(error.code(), told, error.retry());
 }
 

@@ -30,8 +30,8 @@ class ContainerDriver : public ProcessDriver {
     Status set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) override;
     // Healthy: a trial command has run to its end as a task's would. Each runtime and program is tried until
     // it does.
-    sdk::Fingerprint fingerprint() final;
-    Result<sdk::StartedTask> start_task(const sdk::TaskConfig& task) final;
+    sdk::Fingerprint fingerprint() override;
+    Result<sdk::StartedTask> start_task(const sdk::TaskConfig& task) override;
     Result<sdk::TaskStorage> task_storage(const std::string& task_id) final;
     Status check_start(const sdk::TaskConfig& task);  // see check_command.h
 

@@ -13,6 +13,35 @@ class CommandDriver final : public drivers::oci::ContainerDriver {
     std::string name() const override { return plugin_.name; }
     std::string version() const override { return plugin_.version; }
 
+    std::optional<HclSpec> config_schema() const override {
+        auto spec = ContainerDriver::config_schema();
+        spec->attributes.merge(HclSpec(plugin_.config_schema).attributes);
+        return spec;
+    }
+
+    Status set_config(std::string_view msgpack, const std::optional<AgentConfig>& agent) override {
+        DROVER_CHECK(ContainerDriver::set_config(msgpack, agent));
+        return plugin_.set_config ? plugin_.set_config(msgpack) : Status();
+    }
+
+    Fingerprint fingerprint() override {
+        Fingerprint containers = ContainerDriver::fingerprint();
+        if (containers.health != Health::Healthy || !plugin_.fingerprint) return containers;
+        Fingerprint own = plugin_.fingerprint();
+        if (own.health == Health::Healthy) own.attributes.merge(containers.attributes);
+        return own;
+    }
+
+    Result<StartedTask> start_task(const TaskConfig& task) override {
+        if (!plugin_.mounts) return ContainerDriver::start_task(task);
+        DROVER_TRY(const auto mounts, plugin_.mounts(task));
+        TaskConfig extended = task;
+        extended.mounts.insert(extended.mounts.end(), mounts.begin(), mounts.end());
+        DROVER_TRY(auto started, ContainerDriver::start_task(extended));
+        started.handle.config = task;
+        return started;
+    }
+
  private:
     HclSpec command_schema() const override { return plugin_.task_schema; }
 

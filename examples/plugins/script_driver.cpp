@@ -91,7 +91,7 @@ class ScriptDriver final : public sdk::ProcessDriver {
 
     // [exec]
     Result<sdk::ExecProgram> exec_program(const sdk::ProcessTask& task, const sdk::ExecRequest& request) override {
-        return task.exec_program(request.command);
+        return task.exec_program(request.command);  // Right only for a task that runs directly on the host.
     }
     // [/exec]
 

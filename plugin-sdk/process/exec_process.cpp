@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "plugin-sdk/process/exec_capture.h"
 #include "plugin-sdk/process/exec_spawn.h"
 
 namespace drover::sdk {
@@ -284,14 +285,21 @@ Result<ExitResult> run_exec(const ExecProgram& program, const ExecRequest& reque
     return session.run();
 }
 
-Result<ExecOutput> run_exec_captured(const ExecProgram& program, int64_t timeout_ns, size_t output_bytes_max) {
+Result<ExecOutput> capture_exec(const std::string& command, int64_t timeout_ns, size_t output_bytes_max,
+                                const std::function<Result<ExitResult>(ExecStream&)>& run) {
     Capture capture(timeout_ns, output_bytes_max);
-    auto exit = run_exec(program, {}, capture);
+    auto exit = run(capture);
     if (!exit && capture.timed_out())
-        return make_error(Code::DeadlineExceeded, "{}: timed out after {}", program.command,
+        return make_error(Code::DeadlineExceeded, "{}: timed out after {}", command,
                           format_duration(timeout_ns));
     DROVER_TRY(capture.output().exit, std::move(exit));
     return std::move(capture.output());
+}
+
+Result<ExecOutput> run_exec_captured(const ExecProgram& program, int64_t timeout_ns,
+                                     size_t output_bytes_max) {
+    return capture_exec(program.command, timeout_ns, output_bytes_max,
+                        [&](ExecStream& stream) { return run_exec(program, {}, stream); });
 }
 
 }  // namespace drover::sdk

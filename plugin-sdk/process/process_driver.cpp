@@ -23,6 +23,7 @@
 #include "drover/users.h"
 #include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/process/memory_dir.h"
+#include "plugin-sdk/process/root_guard.h"
 #include "plugin-sdk/process/signal_all.h"
 #include "plugin-sdk/process/task_index.h"
 
@@ -94,6 +95,13 @@ Status check_start_wanted() {
 }
 
 }  // namespace
+
+struct ProcessDriver::Task {
+    std::shared_ptr<ProcessTask> process;
+    std::string name;
+    RootGuard guard;
+    UsageMeter usage = {};
+};
 
 void ProcessDriver::configure(const std::string& state_dir, const std::optional<AgentConfig>& agent) {
     std::lock_guard lock(mutex_);
@@ -211,6 +219,11 @@ Result<std::shared_ptr<ProcessDriver::Task>> ProcessDriver::find(const std::stri
     return it->second;
 }
 
+Result<std::shared_ptr<ProcessTask>> ProcessDriver::process_task(const std::string& task_id) {
+    DROVER_TRY(const auto task, find(task_id));
+    return task->process;
+}
+
 Result<StartedTask> ProcessDriver::adopt(const TaskConfig& config,
                                               std::shared_ptr<ProcessTask> process) {
     HandleState state{.pid = process->pid(), .started_unix_ns = process->started_ns()};
@@ -219,9 +232,7 @@ Result<StartedTask> ProcessDriver::adopt(const TaskConfig& config,
                       .config = config,
                       .state = TaskState::Running,
                       .driver_state = handle_schema().encode(state)};
-    auto task = std::make_shared<Task>();
-    task->process = std::move(process);
-    task->name = config.name;
+    auto task = std::make_shared<Task>(Task{std::move(process), config.name, {config, ::geteuid()}});
     std::lock_guard lock(mutex_);
     tasks_.insert_or_assign(config.id, std::move(task));
     return started;
@@ -246,6 +257,7 @@ Result<ProcessSpec> ProcessDriver::complete_spec(const TaskConfig& config) {
     if (!spec.user && spec.pid_file.empty() && !config.user.empty()) {
         DROVER_TRY(spec.user, task_user(config));
     }
+    DROVER_CHECK(RootGuard(config, ::geteuid()).check_start(spec));
     if (const auto score = config.resources.linux_resources.oom_score_adj; score > 0 && !spec.oom_score_adj)
         spec.oom_score_adj = static_cast<int>(score);
     if (spec.words_file.empty()) {
@@ -335,7 +347,33 @@ Status ProcessDriver::stop_task(const std::string& task_id, int64_t timeout_ns, 
     if (!signal.empty()) {
         DROVER_TRY(number, parse_signal(signal));
     }
-    return (*task)->process->stop(number, timeout_ns);
+    ProcessTask& process = *(*task)->process;
+    if (number == 0 || number == SIGKILL || process.status().ended()) return process.stop(number, timeout_ns);
+
+    const int64_t began = mono_now();
+    const Status delivered = deliver_stop_signal(process, number);
+    if (!delivered && delivered.error().code() == Code::Unimplemented)
+        return process.stop(number, timeout_ns);
+    if (!delivered && !process.status().ended())
+        log::warn(name(), "cannot deliver the stop signal; the task is killed after its timeout",
+                  {{"task", task_id}, {"error", delivered.error().message()}});
+    // A shim keeps a deadline only with a signal, and SIGCONT does nothing to a runtime that runs.
+    return process.stop(SIGCONT, timeout_ns - (mono_now() - began));
+}
+
+// A stop is repeated after a crash, and many programs take a second signal as a demand to exit at once.
+Status ProcessDriver::deliver_stop_signal(const ProcessTask& task, int number) {
+    const std::string marker = join_path(task.dir(), fmt::format("stop-signal-{}", number));
+    if (path_exists(marker)) return {};  // trusted path: driver state
+    DROVER_CHECK(guarded("deliver_signal()", task.id(),
+                         [&] { return deliver_signal(task, number, SignalTarget::Main); }));
+    // On a full disk, the worst outcome is a second signal.
+    static_cast<void>(write_file(marker, ""));  // trusted path: driver state
+    return {};
+}
+
+Status ProcessDriver::deliver_signal(const ProcessTask& /*task*/, int /*number*/, SignalTarget /*target*/) {
+    return Error(Code::Unimplemented, "the supervised process receives the task's signals");
 }
 
 Status ProcessDriver::destroy_task(const std::string& task_id, Force force) {
@@ -421,7 +459,12 @@ Status ProcessDriver::signal_task(const std::string& task_id, const std::string&
     const bool to_all = take_all_processes_prefix(name);
     DROVER_TRY(int number, parse_signal(name));
     auto& process = *task->process;
-    if (!to_all || process.status().ended()) return process.signal(number);
+    if (process.status().ended()) return process.signal(number);
+    if (number != SIGKILL) {
+        Status delivered = deliver_signal(process, number, to_all ? SignalTarget::All : SignalTarget::Main);
+        if (delivered || delivered.error().code() != Code::Unimplemented) return delivered;
+    }
+    if (!to_all) return process.signal(number);
     if (process.group()) return signal_cgroup(*process.group(), number);
     // Without a cgroup, the task's processes are its process group.
     return process.pid() > 1 && ::kill(-process.pid(), number) == 0 ? Status() : process.signal(number);
@@ -442,8 +485,10 @@ Result<ExecProgram> ProcessDriver::exec_program(const ProcessTask&, const ExecRe
 Result<ExecOutput> ProcessDriver::exec_task(const std::string& task_id, const std::vector<std::string>& command,
                                                  int64_t timeout_ns) {
     DROVER_TRY(auto task, find(task_id));
-    auto program = exec_program(*task->process, {.command = command, .tty = false});
+    const ExecRequest request{.command = command, .tty = false};
+    auto program = exec_program(*task->process, request);
     if (!program) return command_error(std::move(program).error());
+    DROVER_CHECK(task->guard.check_exec(*program, request));
     return run_exec_captured(with_oom_score_of(*task->process, std::move(*program)), timeout_ns);
 }
 
@@ -452,6 +497,7 @@ Result<ExitResult> ProcessDriver::exec_task_streaming(const std::string& task_id
     DROVER_TRY(auto task, find(task_id));
     auto program = exec_program(*task->process, request);
     if (!program) return command_error(std::move(program).error());
+    DROVER_CHECK(task->guard.check_exec(*program, request));
     return run_exec(with_oom_score_of(*task->process, std::move(*program)), request, stream);
 }
 

@@ -39,6 +39,8 @@ class ShellDriver final : public ProcessDriver {
     std::string says = "readlink /proc/self/ns/net";
     std::shared_future<void> held;  // prepare() takes as long
     std::promise<void> prepares;
+    bool keeps_job_env = true;
+    std::optional<std::vector<int>> delivered;  // if set, deliver_signal() only records here
 
  private:
     Status cleanup(const std::string& /*task_id*/) override { return cleaned; }
@@ -48,12 +50,18 @@ class ShellDriver final : public ProcessDriver {
             held.wait();
         }
         ProcessSpec spec = process_spec(config);
+        if (!keeps_job_env) spec.env.clear();
         spec.command = "/bin/sh";
         spec.args = {"-c", says + "; while [ ! -e end ]; do sleep 0.02; done"};
         return spec;
     }
     Result<ExecProgram> exec_program(const ProcessTask& task, const ExecRequest& request) override {
         return task.exec_program(request.command);
+    }
+    Status deliver_signal(const ProcessTask& task, int number, SignalTarget target) override {
+        if (!delivered) return ProcessDriver::deliver_signal(task, number, target);
+        delivered->push_back(number);
+        return {};
     }
 };
 
@@ -116,6 +124,36 @@ class ProcessDriverTest : public ::testing::Test {
     TaskConfig config_;
     std::unique_ptr<ShellDriver> driver_;
 };
+
+TEST_F(ProcessDriverTest, AnIsolatedJobReachesNoRootProcess) {
+    config_.isolation = Isolation::Baseline;
+    config_.env["LD_DEBUG_OUTPUT"] = dir_ + "/debug";
+    const auto refused = driver_->start_task(config_);
+    ASSERT_FALSE(refused);
+    EXPECT_NE(refused.error().message().find("RuntimeDriver"), std::string::npos);
+
+    driver_->keeps_job_env = false;
+    const auto started = driver_->start_task(config_);
+    ASSERT_TRUE(started);
+    revive();
+    ASSERT_TRUE(driver_->recover_task(started->handle));
+    const auto executed = driver_->exec_task(config_.id, {"/usr/bin/id"}, 0);
+    ASSERT_FALSE(executed);
+    EXPECT_EQ(executed.error().code(), Code::PermissionDenied);
+}
+
+TEST_F(ProcessDriverTest, TheSignalHookGetsEachSignalOnceAndTheTimeoutStillKills) {
+    driver_->delivered.emplace();
+    ASSERT_TRUE(driver_->start_task(config_));
+    EXPECT_TRUE(driver_->signal_task(config_.id, "SIGHUP"));
+    auto patient = std::async([&] { return driver_->stop_task(config_.id, kMinute, "SIGTERM"); });
+    const std::string marker = dir_ + "/tasks/" + task_dir_name(config_.id) + "/stop-signal-15";
+    EXPECT_TRUE(test_support::eventually([&] { return path_exists(marker); }));
+    EXPECT_TRUE(driver_->stop_task(config_.id, 10 * kMillisecond, "SIGTERM"));
+    EXPECT_TRUE(patient.get());
+    EXPECT_EQ(*driver_->delivered, std::vector({SIGHUP, SIGTERM}));
+    EXPECT_EQ(driver_->inspect_task(config_.id)->exit.signal, SIGKILL);
+}
 
 TEST_F(ProcessDriverTest, TasksAndWhatIsExecutedBesideThemAreInTheAllocationsNetwork) {
     int ready[2];

@@ -24,6 +24,7 @@
 #include "plugin-sdk/server/driver_service.h"
 #include "plugin-sdk/server/goplugin_services.h"
 #include "plugin-sdk/server/handshake.h"
+#include "plugin-sdk/server/stdout_claim.h"
 
 namespace drover::sdk {
 namespace {
@@ -118,11 +119,10 @@ int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
         return 1;
     }
     // Only now: a host dials at once.
-    if (Status said = write_all(STDOUT_FILENO, handshake_line(socket->socket_path())); !said) {
+    if (Status said = write_all(claim_stdout(), handshake_line(socket->socket_path())); !said) {
         log::error(name, "cannot write the handshake to stdout", {{"error", said.error().message()}});
         return 1;
     }
-    ::setlinebuf(stdout);  // nothing flushes the buffer when the plugin exits
     release_free_heap();
     log::debug(name, "plugin is serving", {{"socket", socket->socket_path()}, {"version", version}});
 
@@ -161,6 +161,7 @@ int serve_plugin(const Plugin& plugin) {
 }  // namespace
 
 int detail::run_main(const std::function<int()>& body) {
+    claim_stdout();
     install_crash_handler(crash_format::kSignal);
     const auto status = guarded("the main thread", "", [&]() -> Result<int> { return body(); });
     if (!status) fmt::print(stderr, "[ERROR] the plugin cannot start: {}\n", status.error().message());

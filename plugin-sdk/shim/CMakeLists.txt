@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # One static program without the C++ runtime, built the same way in every preset: a sanitizer would not fit into it, and
 # its size is a promise (docs/reference/performance.md).
-set(sources main.cpp run.cpp launch.cpp adopt.cpp loop.cpp process.cpp tree.cpp record.cpp failpoint.cpp wrappers.cpp)
+set(sources main.cpp run.cpp launch.cpp adopt.cpp loop.cpp process.cpp tree.cpp record.cpp failpoint.cpp wrappers.cpp
+  init.cpp init_exec.cpp)
 set(includes ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/lib)
 set(flags -Os -g1 -fno-exceptions -fno-rtti -fno-asynchronous-unwind-tables -fno-threadsafe-statics -ffunction-sections
   -fdata-sections -fno-stack-protector -U_FORTIFY_SOURCE)

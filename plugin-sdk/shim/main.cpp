@@ -3,6 +3,7 @@
 //   drover-shim serve [FILE...] PADDING   forks a shim for each order on fd 3 (shim_wire.h, Order)
 //   drover-shim chdir DIR COMMAND...      runs the command in DIR; chdir-search also looks for it there
 //   drover-shim no-new-calls COMMAND...   runs the command without fchmodat2 and openat2
+//   drover-shim init                      is PID 1 of a RuntimeDriver's sandbox (init.cpp)
 //   drover-shim version
 // Started by the SDK's ShimServer. What is the same for all shims of a plugin is done once, in this server.
 // It leaves its caller at once (own session, parent 1; the FILEs, to which it writes "0", put it into the
@@ -40,7 +41,6 @@ void handle_signal(int number, void (*handler)(int)) {
 
 void clean_signals() {
     for (int number = 1; number <= 64; ++number) handle_signal(number, SIG_DFL);
-    handle_signal(SIGCHLD, SIG_IGN);  // nobody waits for shims
     const uint64_t all = ~uint64_t{0};  // only SIGKILL ends a shim
     ::syscall(SYS_rt_sigprocmask, SIG_SETMASK, &all, nullptr, sizeof all);
 }
@@ -118,6 +118,7 @@ int serve(char** files, int count, CommandLine line) {
     for (int fd = 0; fd <= 2; ++fd) ::dup2(null_fd, fd);
     ::close(null_fd);
     clean_signals();
+    handle_signal(SIGCHLD, SIG_IGN);  // nobody waits for shims
     hide_from_oom_killer();
     for (int i = 0; i < count; ++i) sys::write_small_at(AT_FDCWD, files[i], "0");
 
@@ -149,6 +150,7 @@ int main(int argc, char** argv) {
         text.add("drover-shim wire ").add(kWireVersion).add("\n");
         return ::write(1, text.c_str(), text.size()) < 0;
     }
+    if (argc == 2 && std::strcmp(argv[1], "init") == 0) return clean_signals(), run_init();
     if (argc > 3 && std::strcmp(argv[1], "chdir") == 0) return exec_in_directory(argv[2], false, argv + 3);
     if (argc > 3 && std::strcmp(argv[1], "chdir-search") == 0)
         return exec_in_directory(argv[2], true, argv + 3);

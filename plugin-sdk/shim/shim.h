@@ -119,6 +119,9 @@ int run(Shim& shim, const char* dir, bool adopting, int pidfd);
 // tree.cpp
 void kill_tree(Shim& shim);
 
+// init.cpp: the program as PID 1 of a sandbox, with clean signals. Returns the exit code.
+int run_init();
+
 // wrappers.cpp: these return only on errors, with an exit code.
 int exec_in_directory(const char* dir, bool search_it, char** command);
 int exec_without_newer_calls(char** command);

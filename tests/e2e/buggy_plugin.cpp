@@ -40,6 +40,12 @@ void reach(const std::string& place, const char* bug = std::getenv("BUG")) {
     if (bug && std::string_view(bug).starts_with(place + ":")) trigger(bug + place.size() + 1);
 }
 
+// Prints to stdout before main(), as some vendors' libraries do.
+[[gnu::constructor]] void print_banner() {
+    std::puts("a library is loading");
+    std::fflush(stdout);
+}
+
 struct Script {
     std::string script;
 };

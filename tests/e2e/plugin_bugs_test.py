@@ -63,7 +63,8 @@ class PluginRun(unittest.TestCase):
             artifact { source = "https://example.invalid/a" }'''), 3)
         for rpc in ("PluginInfo", "SetConfig", "Fingerprint", "StartTask", "WaitTask", "DestroyTask"):
             self.assertRegex(text, rf"(?s)request +\| {rpc}.*response +\| {rpc}")
-        for line in ("task stdout   | t linux", "task stderr   | unfinished", "plugin stdout | preparing",
+        for line in ("task stdout   | t linux", "task stderr   | unfinished", "plugin stderr | preparing",
+                     "plugin stderr | a library is loading",
                      "plugin stderr | cleaning up", "Not applied: task.artifact"):
             self.assertIn(line + "\n", text)
         self.assertNotIn("from the shell", text)

@@ -243,7 +243,10 @@ client {{
             volumes = {name: {"Name": name, "Type": "host", "Source": name, "ReadOnly": name == "kept"}
                        for name in ("shared", "kept")}
             mounts = [{"Volume": name, "Destination": f"/srv-{name}"} for name in volumes]
-            script = ("echo hi >/srv-shared/x; cat /srv-kept/x; touch /srv-kept/y || echo read-only; "
+            # The host's read-only directories have no such mount points.
+            mounts += [{"Volume": "kept", "Destination": path} for path in ("/lib/drover-test", "/etc/drover-test")]
+            script = ("echo hi >/srv-shared/x; cmp /lib/drover-test/x /etc/drover-test/x && "
+                      "cat /srv-kept/x; touch /srv-kept/y || echo read-only; "
                       "touch /srv-shared/below/a; touch /srv-kept/below/b || echo below too; exec sleep 3600")
             agent.run_job(job("volumes", [task(driver="exec", VolumeMounts=mounts, Config={
                 "command": "/bin/sh", "args": ["-c", script]})], Volumes=volumes))
@@ -251,6 +254,7 @@ client {{
             wait_for("its output", lambda: agent.cli("alloc", "logs", alloc).stdout == "hi\nread-only\nbelow too\n")
             self.assertEqual(sorted(os.listdir(folder)), ["below", "x"])
             self.assertEqual(os.listdir(below), ["a"])
+            self.assertFalse(os.path.exists("/etc/drover-test"))
             agent.run_job(job("raw", [task(VolumeMounts=mounts)], Volumes=volumes, RestartPolicy=ONE_TRY,
                               ReschedulePolicy=NO_RESCHEDULE))
             events = agent.wait_status("raw", "failed")[0]["TaskStates"]["t"]["Events"]

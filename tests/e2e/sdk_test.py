@@ -3,6 +3,7 @@
 the tree with it by both compilers, run under a host that is not drover, and then by a real agent."""
 import json
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -135,6 +136,31 @@ class Sdk(InstalledSdk):
         made = self.run_ok("ninja", "-C", BUILD_DIR, "-t", "inputs", target)
         self.assertIn("plugin-sdk/", made)
         self.assertNotRegex(made, r"server-lite|agent/|proto/model|_test\b")
+
+    def compile_errors(self, source):
+        done = subprocess.run([self.compiler, "-std=c++20", "-fsyntax-only", "-Wall", "-Werror",
+                               f"-I{self.prefix}/include", "-x", "c++", "-"],
+                              input=source, capture_output=True, text=True, check=False)
+        return re.findall(r"(?m)^.*error: .*", done.stderr)
+
+    def test_1_the_manuals_samples_compile(self):
+        """A sample is a complete file, or a quotation from an example that another test builds."""
+        samples = [(page.name, sample) for page in pathlib.Path(SOURCE, "docs").rglob("*.md")
+                   for before, sample in re.findall(r"(?ms)^([^\n]*)\n```cpp\n(.*?)^```", page.read_text())
+                   if not before.startswith("<!-- quote:")]
+        self.assertTrue(samples)
+        for page, sample in samples:
+            with self.subTest(page):
+                self.assertEqual(self.compile_errors(sample), [])
+
+    def test_1_a_wrong_schema_type_is_one_error(self):
+        errors = self.compile_errors("""#include <set>
+            #include "drover/config.h"
+            struct Inner { int number; };
+            struct Config { Inner inner; std::set<int> set; std::vector<float> floats; };
+            auto schema = drover::sdk::Schema<Config>().optional("a", &Config::inner).required("b", &Config::set)
+                                                       .optional("c", &Config::floats);""")
+        self.assertEqual(["For a struct, use block()" in error for error in errors], [True] * 3, errors)
 
     def test_2_examples_build_outside(self):
         copy = os.path.join(self.dir, "project")  # nothing of the tree is near

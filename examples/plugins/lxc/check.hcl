@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-# For `drover plugin check -config`. Create the image first: ./make-image /srv/lxc-images/busybox
+# For `drover plugin check -config`. Create the image first: ../make-image /srv/images/busybox
 plugin {
-  image_dir = "/srv/lxc-images"
+  image_dir = "/srv/images"
 }
 
 task "running" {

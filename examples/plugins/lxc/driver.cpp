@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // lxc: a driver that runs each task in an LXC container. See docs/extending/container-driver.md.
+#include <unistd.h>
+
 #include <mutex>
 
 #include "container.h"
 #include "drover/config.h"
-#include "drover/process_driver.h"
 #include "drover/serve.h"
-#include "helper.h"
-#include "host.h"
 
 namespace lxc {
 namespace {
 
-constexpr uint64_t kProcessesMax = 16'384;
+constexpr char kLxcStart[] = "/usr/bin/lxc-start";
+constexpr int64_t kVersionTimeoutNs = 30'000'000'000;
 
-// [config]
 struct PluginConfig {
     std::string image_dir;    // Has one root file system per subdirectory. Without it, no task runs.
     bool allow_root = false;  // Lets jobs select user or group 0.
@@ -27,7 +26,6 @@ struct TaskOptions {
     std::vector<std::string> args;
     std::string work_dir = "/";
 };
-// [/config]
 
 const auto plugin_schema = sdk::Schema<PluginConfig>()
                                .optional("image_dir", &PluginConfig::image_dir)
@@ -39,33 +37,26 @@ const auto task_schema = sdk::Schema<TaskOptions>()
                              .optional("args", &TaskOptions::args)
                              .optional("work_dir", &TaskOptions::work_dir);
 
-std::vector<std::string> helper_env(const sdk::TaskConfig& task, const Container& container,
-                                    const sdk::ProcessUser& user, const std::string& work_dir) {
-    std::vector<std::string> env = {kDefaultPath};
-    const auto set = [&](const std::string& name, const std::string& value) {
-        env.push_back(name + "=" + value);
-    };
-    set(kPathVariable, container.lxcpath());
-    set(kNameVariable, container.name());
-    set(kUidVariable, std::to_string(user.uid));
-    set(kGidVariable, std::to_string(user.gid));
-    set(kWorkDirVariable, "/" + work_dir.substr(work_dir.starts_with('/') ? 1 : 0));
-    for (const auto& [name, value] : task.env) set(kTaskEnvPrefix + name, value);
-    if (!task.env.contains("PATH")) env.push_back(std::string(kTaskEnvPrefix) + kDefaultPath);
-    return env;
+Result<std::string> lxc_version() {
+    sdk::ExecProgram program;
+    program.command = kLxcStart;
+    program.args = {"--version"};
+    const auto output = sdk::run_exec_captured(program, kVersionTimeoutNs);
+    if (!output) return Error(Code::NotFound, output.error().message() + "; install the lxc package");
+    const std::string version = output->stdout_bytes.substr(0, output->stdout_bytes.find('\n'));
+    if (std::atoi(version.c_str()) < 5)
+        return Error(Code::NotFound,
+                     fmt::format("lxc-start --version printed {:?}; install LXC 5 or later", version));
+    return version;
 }
 
-class LxcDriver final : public sdk::ProcessDriver {
+class LxcDriver final : public sdk::RuntimeDriver {
  public:
     std::string name() const override { return "lxc"; }
     std::string version() const override { return "0.1.0"; }
     sdk::Capabilities capabilities() const override {
-        sdk::Capabilities able;
-        able.send_signals = true;
-        able.exec = true;
-        able.accepts_mounts = true;
-        able.fs_isolation = sdk::FsIsolation::Image;
-        able.network_modes = {sdk::NetworkMode::Host, sdk::NetworkMode::Group};
+        sdk::Capabilities able = RuntimeDriver::capabilities();
+        able.host_users = false;  // payload() looks users up in the image.
         return able;
     }
     std::optional<sdk::HclSpec> config_schema() const override { return plugin_schema.spec(); }
@@ -87,7 +78,8 @@ class LxcDriver final : public sdk::ProcessDriver {
             now.description = installed.error().message();
             return now;
         }
-        const Status usable = check_host(plugin_config().image_dir, state_dir(), context().cgroup_parent);
+        Status usable = check_host(plugin_config().image_dir);
+        if (usable) usable = check_cgroups();
         now.health = usable ? sdk::Health::Healthy : sdk::Health::Unhealthy;
         now.description = usable ? "Healthy" : usable.error().message();
         now.attributes["driver.lxc.version"] = {*installed, ""};
@@ -95,58 +87,44 @@ class LxcDriver final : public sdk::ProcessDriver {
         return now;
     }
 
- protected:
-    Result<sdk::ProcessSpec> prepare(const sdk::TaskConfig& task) override {
+ private:
+    Result<sdk::Payload> payload(const sdk::TaskConfig& task) override {
         const PluginConfig config = plugin_config();
-        DROVER_TRY(const TaskOptions options, task_schema.decode(task.msgpack_driver_config));
-        DROVER_CHECK(check_host(config.image_dir, state_dir(), context().cgroup_parent));
-        DROVER_TRY(const std::string image, find_image(config.image_dir, options.image));
+        DROVER_TRY(TaskOptions options, task_schema.decode(task.msgpack_driver_config));
+        DROVER_TRY(const std::string image, sdk::find_image_dir(config.image_dir, options.image));
         DROVER_TRY(const sdk::ProcessUser user, find_image_user(image, task.user));
         if ((user.uid == 0 || user.gid == 0) && !config.allow_root)
             return make_error(Code::PermissionDenied,
                               "user: {:?} has user or group ID 0, which needs the plugin option allow_root",
                               task.user);
-
-        // [prepare]
-        sdk::ProcessSpec spec = process_spec(task);
-        const Container container(state_dir(), task.id);
-        DROVER_CHECK(container.create(task, image, spec.cgroup));
-
-        spec.command = container.file(kHelperFile);
-        DROVER_TRY(spec.args, attachment_args(task));
-        spec.args.insert(spec.args.begin(), "launch");
-        spec.args.insert(spec.args.end(), {"--", options.command});
-        spec.args.insert(spec.args.end(), options.args.begin(), options.args.end());
-        spec.env = helper_env(task, container, user, options.work_dir);
-        spec.work_dir = container.dir();
-        spec.pid_file = container.file(kPidFile);  // Selects launcher mode.
-        spec.network_namespace.clear();            // Only the container joins it, not LXC's monitor.
-        spec.limits.pids_max = kProcessesMax;
-        spec.oom_cgroups = {spec.cgroup + kContainerCgroup, spec.cgroup + kMonitorCgroup};
-        return spec;
-        // [/prepare]
+        options.args.insert(options.args.begin(), options.command);
+        return sdk::Payload{
+            .image = image, .command = options.args, .work_dir = options.work_dir, .user = user};
     }
 
-    Error explain(Error error, const std::string& task_id) override {
-        const std::string reason = Container(state_dir(), task_id).launch_error();
-        return reason.empty() ? error : Error(error.code(), reason, error.retry());
+    Status prepare_runtime(const sdk::TaskConfig& task, const sdk::Sandbox& sandbox,
+                           sdk::ProcessSpec& runtime) override {
+        DROVER_CHECK(check_cgroups());
+        DROVER_CHECK(write_config(task, sandbox, runtime.cgroup));
+        runtime.command = kLxcStart;
+        runtime.args = {"--foreground",
+                        "--quiet",
+                        "--lxcpath=" + state_dir(),
+                        "--name=" + sandbox.name,
+                        "--rcfile=" + sandbox.dir + "/config",
+                        "--logfile=" + sandbox.log_file,
+                        "--"};
+        runtime.args.insert(runtime.args.end(), sandbox.command.begin(), sandbox.command.end());
+        runtime.network_namespace.clear();  // Only the container joins it, not LXC's monitor.
+        runtime.oom_cgroups = {runtime.cgroup + kContainerCgroup, runtime.cgroup + kMonitorCgroup};
+        return {};
     }
 
-    Status cleanup(const std::string& task_id) override { return Container(state_dir(), task_id).remove(); }
-
-    // [exec]
-    Result<sdk::ExecProgram> exec_program(const sdk::ProcessTask& task,
-                                          const sdk::ExecRequest& request) override {
-        DROVER_TRY(sdk::ExecProgram program, task.exec_program(request.command));
-        program.args.insert(program.args.begin(), {"exec", program.command});
-        program.command = Container(state_dir(), task.id()).file(kHelperFile);
-        program.cgroup += kMonitorCgroup;  // With cgroup v2, only a leaf can have processes.
-        program.network_namespace.clear();
-        return program;
+    Status cleanup_runtime(const sdk::Sandbox& sandbox) override {
+        ::unlink(("/run/lxc/lock" + state_dir() + "/." + sandbox.name).c_str());  // LXC never removes it.
+        return {};
     }
-    // [/exec]
 
- private:
     PluginConfig plugin_config() const {
         std::lock_guard lock(mutex_);
         return config_;

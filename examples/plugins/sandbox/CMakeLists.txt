@@ -6,3 +6,6 @@ find_package(DroverPluginSDK REQUIRED COMPONENTS Container)
 
 add_executable(drover-driver-sandbox sandbox_driver.cpp)
 target_link_libraries(drover-driver-sandbox PRIVATE Drover::Container)
+
+add_executable(drover-driver-interpreter interpreter_driver.cpp)
+target_link_libraries(drover-driver-interpreter PRIVATE Drover::Container)

@@ -173,6 +173,18 @@ struct TypeText<std::map<std::string, M>> {
     static std::string text() { return "map(" + TypeText<M>::text() + ")"; }
 };
 
+// Whether Schema::required() and Schema::optional() take a member of this type.
+template <class M>
+inline constexpr bool kIsAttribute =
+    std::integral<M> || std::same_as<M, double> || std::same_as<M, std::string> ||
+    std::same_as<M, std::chrono::nanoseconds> || std::same_as<M, Value>;
+template <class M>
+inline constexpr bool kIsAttribute<std::optional<M>> = kIsAttribute<M>;
+template <class M>
+inline constexpr bool kIsAttribute<std::vector<M>> = kIsAttribute<M>;
+template <class M>
+inline constexpr bool kIsAttribute<std::map<std::string, M>> = kIsAttribute<M>;
+
 template <class M>
 struct IsMap : std::false_type {};
 template <class M>
@@ -315,6 +327,17 @@ class Schema {
 
     template <class M>
     Schema& add(std::string name, M T::*member, bool required) {
+        static_assert(config_detail::kIsAttribute<M>,
+                      "Schema: required() and optional() take std::string, bool, an integer, double, "
+                      "std::chrono::nanoseconds or Value, or a std::optional, std::vector or std::map with "
+                      "string keys of those. For a struct, use block() or blocks().");
+        // Keeps the compiler from adding errors about the same member.
+        if constexpr (config_detail::kIsAttribute<M>) add_attribute(std::move(name), member, required);
+        return *this;
+    }
+
+    template <class M>
+    void add_attribute(std::string name, M T::*member, bool required) {
         config_detail::Members::Member added{.name = std::move(name),
                                              .required = required,
                                              .offset = offset_of(member),
@@ -328,7 +351,6 @@ class Schema {
             added.type = config_detail::TypeText<M>::text();
         }
         members_.add(std::move(added));
-        return *this;
     }
 
     template <class M>

@@ -3,7 +3,9 @@
 // isolation level, and needs runc on the node. Link Drover::Container.
 #pragma once
 #include <functional>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "drover/hclspec.h"
@@ -17,6 +19,17 @@ struct ContainerPlugin {
     // Returns a task's program and arguments, with paths as the container sees them. It runs as root on the
     // host, for several tasks at once, so it must not open a path that the job chose.
     std::function<Result<std::vector<std::string>>(const TaskConfig&)> command;
+
+    // The rest is optional, and the functions can run concurrently.
+    HclSpec config_schema = {};  // the driver's keys in the plugin block, beside the exec driver's
+    // Receives the plugin block, as Driver::set_config() does.
+    std::function<Status(std::string_view msgpack)> set_config = {};
+    // Reports whether the driver's own programs are usable. It is called only where containers work, and its
+    // attributes are added to theirs.
+    std::function<Fingerprint()> fingerprint = {};
+    // Returns more files or directories of the host for a task. As for `command`, the job must not choose
+    // them.
+    std::function<Result<std::vector<Mount>>(const TaskConfig&)> mounts = {};
 };
 
 // Like serve(): call it from main(), and return its result.

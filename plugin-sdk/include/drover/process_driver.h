@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// ProcessDriver: a driver whose tasks are processes of this machine, but for the one thing that only its author knows:
-// how a task's config becomes a process (prepare). Handles, the table of tasks, recovery, stopping, signals, stats,
-// exec and cleaning are done here, by ProcessHost (drover/process_task.h) with its shim.
+// ProcessDriver: a driver whose tasks are processes of this machine, but for the one thing that only its
+// author knows: how a task's config becomes a process (prepare). Handles, the table of tasks, recovery,
+// stopping, signals, stats, exec and cleaning are done here, by ProcessHost (drover/process_task.h) with its
+// shim.
 //
-// Threads: as for Driver. prepare, cleanup, explain and exec_program may run for several tasks at the same time.
-// exec_program may overlap with any call about its own task, too.
+// Threads: as for Driver. The hooks may run for several tasks at the same time. exec_program and
+// deliver_signal may overlap with any call about their own task, too.
 //
-// Crash: the task directory is enough. driver_state only says which layout it was written with, so a task is found by
-// its id alone, also when the agent died before it stored a handle.
+// Crash: the task directory is enough. driver_state only says which layout it was written with, so a task is
+// found by its id alone, also when the agent died before it stored a handle.
 #pragma once
 #include <condition_variable>
 #include <map>
@@ -32,6 +33,8 @@ cgroup::Limits cpuset_limits(const Resources& resources);
 // A path in the task's private/ directory; empty if the host made none. Prefer ProcessDriver::memory_file(),
 // whose files are outside the allocation's directory.
 std::string secret_file(const TaskConfig& config, std::string_view name);
+
+enum class SignalTarget { Main, All };  // the task's main process, or all of its processes
 
 class ProcessDriver : public Driver {
  public:
@@ -66,6 +69,7 @@ class ProcessDriver : public Driver {
     // a crash in here leaves behind is cleanup()'s, by the id alone. Where it sets no user the process runs
     // as the job's (an error when this machine does not have him); but a launcher (pid_file) as the plugin,
     // it sees to that itself. If current_call().stop is set when this returns, the process is not launched.
+    // At an isolated level, the start fails if the process would run as root with the job's environment.
     virtual Result<ProcessSpec> prepare(const TaskConfig& config) = 0;
     // Removes what prepare() and the started program left beside the task directory, its processes being gone. Also
     // called for ids nobody knows; again is fine. An error is what destroy_task answers.
@@ -79,9 +83,16 @@ class ProcessDriver : public Driver {
         return error;
     }
 
-    // How a second program is run in this task, which runs. The default: this driver has no exec. Where the task is a
-    // plain process: task.exec_program(request.command). An error is what the user reads.
+    // How a second program is run in this task, which runs. The default: this driver has no exec. Where the
+    // task is a plain process: task.exec_program(request.command). An error is what the user reads. At an
+    // isolated level, the exec fails if the job's command or environment would be that of a root process.
     virtual Result<ExecProgram> exec_program(const ProcessTask& task, const ExecRequest& request);
+
+    // Delivers a signal inside the task, for a runtime that does not pass signals on. It gets every signal,
+    // warning and stop signal except SIGKILL, which kills the runtime with the task. A stop's timeout is
+    // enforced after it returns, so it must not block for long. The default returns Unimplemented, and the
+    // SDK then signals the supervised process.
+    virtual Status deliver_signal(const ProcessTask& task, int number, SignalTarget target);
 
     // Id, environment, working directory, output files, cgroup with its limits, and network of the task: what most
     // processes begin with.
@@ -98,18 +109,17 @@ class ProcessDriver : public Driver {
     std::string task_cgroup(const std::string& task_id) const;
     // Returns the path of the shim, a static program in the state directory.
     Result<std::string> shim_path();
+    // Returns a task that has been started or recovered, or NotFound.
+    Result<std::shared_ptr<ProcessTask>> process_task(const std::string& task_id);
 
  private:
-    struct Task {
-        std::shared_ptr<ProcessTask> process;
-        std::string name;
-        UsageMeter usage;
-    };
+    struct Task;
 
     // Opened at the first use: short-lived instances that only tell their config must not touch the state directory.
     Result<ProcessHost*> host();
     Result<std::shared_ptr<Task>> find(const std::string& task_id);
     std::string memory_dir(const std::string& task_id) const;
+    Status deliver_stop_signal(const ProcessTask& task, int number);
     Status remove_files(const std::string& task_id);
     Result<ProcessSpec> complete_spec(const TaskConfig& config);
     Result<StartedTask> start(const TaskConfig& config);

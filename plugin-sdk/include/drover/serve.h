@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // serve(): the main() of a plugin:
 //   int main(int argc, char** argv) { return drover::sdk::serve<MyDriver>(argc, argv); }
-// Does the handshake, serves the protocol on a private unix socket and returns the exit status when the host asks the
-// process to end. Run by hand in a shell it says what it is and returns 1. Never touches tasks on its way out.
+// Does the handshake, serves the protocol on a private unix socket and returns the exit status when the host
+// asks the process to end. Run by hand in a shell it says what it is and returns 1. Never touches tasks on
+// its way out.
 //
-// Call it once, from the main thread, before anything else of the process runs: it sets up signal handlers (SIGINT and
-// SIGPIPE do not end a plugin) and the log. Errors are told on stderr and give the status 1. Being killed is no error:
-// nothing is kept in this process that its successor cannot find.
+// Call it once, from the main thread, before anything else of the process runs: it sets up signal handlers
+// (SIGINT and SIGPIPE do not end a plugin) and the log. Errors are told on stderr and give the status 1.
+// Being killed is no error: nothing is kept in this process that its successor cannot find. What the plugin
+// writes to stdout goes to stderr, because the host reads the handshake from stdout.
 #pragma once
 #include <functional>
 #include <memory>

@@ -4,6 +4,7 @@ drover_python_test(NAME api_requests LABEL e2e SCRIPT api_requests_test.py TIMEO
 drover_python_test(NAME budgets LABEL e2e SCRIPT budgets_limits_test.py TIMEOUT 600)
 drover_python_test(NAME drivers_isolation LABEL e2e SCRIPT drivers_isolation_test.py TIMEOUT 600)
 drover_python_test(NAME gang_exec LABEL e2e SCRIPT gang_exec_test.py TIMEOUT 600)
+drover_python_test(NAME gvisor_driver SLOW LABEL compiling SCRIPT gvisor_driver_test.py TIMEOUT 900)
 drover_python_test(NAME mount_flags LABEL e2e SCRIPT mount_flags_test.py ARGS Drivers TIMEOUT 300)
 drover_python_test(NAME mount_flags_slow SLOW LABEL e2e SCRIPT mount_flags_test.py ARGS DaemonInAnotherNamespace TIMEOUT 300)
 drover_python_test(NAME nodes_access SLOW LABEL e2e SCRIPT nodes_access_test.py TIMEOUT 600)

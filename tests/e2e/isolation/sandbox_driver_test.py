@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from drover import BUILD, DROVER, task, wait_for
+from require import require_program
 from two_teams import SharedNode, Team, shared_node
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples/plugins/sandbox"
@@ -20,22 +21,38 @@ exec runc "$@"
 
 
 class SandboxDriver(unittest.TestCase):
-    def setUp(self) -> None:
-        self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
+    dir: Path
+    plugin: Path
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.dir = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cache = Path(BUILD, "CMakeCache.txt").read_text().splitlines()
         compiler = next(line.split("=")[1] for line in cache if line.startswith("CMAKE_CXX_COMPILER:"))
-        self.cmake("--install", BUILD, "--prefix", "prefix", "--component", "plugin-sdk")
-        self.cmake("-S", str(shutil.copytree(EXAMPLE, self.dir / "source")), "-B", "out",
-                   f"-DCMAKE_PREFIX_PATH={self.dir}/prefix", f"-DCMAKE_CXX_COMPILER={compiler}")
-        self.cmake("--build", "out")
-        self.plugin = self.dir / "out/drover-driver-sandbox"
+        cls.cmake("--install", BUILD, "--prefix", "prefix", "--component", "plugin-sdk")
+        cls.cmake("-S", str(shutil.copytree(EXAMPLE, cls.dir / "source")), "-B", "out",
+                  f"-DCMAKE_PREFIX_PATH={cls.dir}/prefix", f"-DCMAKE_CXX_COMPILER={compiler}")
+        cls.cmake("--build", "out")
+        cls.plugin = cls.dir / "out/drover-driver-sandbox"
 
-    def cmake(self, *args: str) -> None:
-        subprocess.run(["cmake", *args], cwd=self.dir, check=True, stdout=subprocess.DEVNULL)
+    @classmethod
+    def cmake(cls, *args: str) -> None:
+        subprocess.run(["cmake", *args], cwd=cls.dir, check=True, stdout=subprocess.DEVNULL)
 
     def install(self, node: SharedNode, ok: bool = True) -> Any:
         checksum = hashlib.sha256(self.plugin.read_bytes()).hexdigest()
         return node.client.cli("plugin", "install", "-sha256", checksum, str(self.plugin), ok=ok)
+
+    def check_interpreter(self, program: str, checks: str) -> str:
+        config = self.dir / "interpreter.hcl"
+        config.write_text(f'plugin {{ program = "{program}" }}\n' + (EXAMPLE / "check.hcl").read_text())
+        plugin = self.dir / "out/drover-driver-interpreter"
+        command = [DROVER, "plugin", "check", "-run", checks, "-config", str(config), str(plugin)]
+        return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False).stdout
+
+    def test_a_driver_has_options_a_fingerprint_and_mounts(self) -> None:
+        self.assertRegex(self.check_interpreter("/missing", "driver/fingerprint"), "undetected.*/missing is not")
+        self.assertIn("1 passed, 0 failed", self.check_interpreter(require_program("busybox"), "driver/exit-code"))
 
     def test_serves_isolated_teams(self) -> None:
         report = subprocess.run([DROVER, "plugin", "check", "-json", "-run", "isolation/", "-config",

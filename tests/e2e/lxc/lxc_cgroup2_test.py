@@ -20,7 +20,7 @@ class CgroupV2(unittest.TestCase):
         with Machine(FULL, qemu=True) as machine:
             install(machine)
             machine.copy(work, "/root", PLUGIN)
-            machine.copy(work / "images", "/srv/lxc-images", ".")
+            machine.copy(work / "images", "/srv/images", ".")
             machine.copy(EXAMPLE, "/root", "check.hcl")
             before = machine.run(CGROUPS)
             check = machine.attempt(f"drover plugin check -config check.hcl {PLUGIN} 2>&1", seconds=1500)

@@ -103,8 +103,8 @@ class AgentCase(unittest.TestCase):
         wait_for("the removal of all containers", lambda: not self.leftovers())
 
     def leftovers(self) -> list[object]:
-        return [*self.state.glob(".lxc/*"), *Path(f"/run/lxc/lock{self.state}").glob(".lxc/*"),
-                *self.agent.find_processes("lxc monitor|helper init"),
+        return [*self.state.glob(".sandboxes/*"), *Path(f"/run/lxc/lock{self.state}").glob(".drover-*"),
+                *self.agent.find_processes("lxc-start|drover-sandbox/init"),
                 *(mount for mount in self.agent.mounts() if mount.startswith(str(self.state))),
                 *(cgroup for cgroup in self.agent.cgroups() if "%2F" in cgroup)]
 
@@ -214,7 +214,7 @@ class Isolation(AgentCase):
         outside.mkdir()
         (IMAGE / "host").symlink_to(outside)
         alloc = self.submit("", VolumeMounts=[{"Volume": "data", "Destination": "/host/new"}])
-        self.assertIn("create /host/new", self.event(alloc, "Driver Failure")["DisplayMessage"])
+        self.assertIn("mount /host/new", self.event(alloc, "Driver Failure")["DisplayMessage"])
         self.assertEqual(list(outside.iterdir()), [])
 
     def test_group_network(self) -> None:

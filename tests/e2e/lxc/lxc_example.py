@@ -28,9 +28,9 @@ def build_example(directory: Path) -> None:
         built = f"{out}/drover-driver-lxc"
     (directory / PLUGIN).parent.mkdir()
     shutil.copy(built, directory / PLUGIN)
-    subprocess.run([EXAMPLE / "make-image", directory / "images/busybox"], check=True)
+    subprocess.run([EXAMPLE.parent / "make-image", directory / "images/busybox"], check=True)
     config = (EXAMPLE / "check.hcl").read_text()
-    (directory / "check.hcl").write_text(config.replace("/srv/lxc-images", f"{directory}/images"))
+    (directory / "check.hcl").write_text(config.replace("/srv/images", f"{directory}/images"))
 
 
 def assert_conforms(report: str) -> None:

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // @NAME@: a driver whose tasks are local processes. sdk::ProcessDriver provides logs, limits, statistics,
 // signals, exec and crash recovery. Start with prepare(), which turns a task's config into a process.
+//
+// Tasks and exec commands run on the host, unconfined, so only privileged namespaces can use this driver. To
+// start tasks through a container runtime, derive from sdk::RuntimeDriver (drover/runtime_driver.h) instead.
 #include "drover/config.h"
 #include "drover/process_driver.h"
 #include "drover/serve.h"
@@ -54,11 +57,13 @@ class Plugin final : public sdk::ProcessDriver {
  protected:
     Result<sdk::ProcessSpec> prepare(const sdk::TaskConfig& task) override {
         DROVER_TRY(TaskConfig config, task_schema.decode(task.msgpack_driver_config));
-        sdk::ProcessSpec spec = process_spec(task);
+        sdk::ProcessSpec spec = process_spec(task);  // has the job's environment
         spec.command = config.command;
         spec.args = config.args;
         return spec;
     }
+
+    // Runs the command on the host, with the user and environment of the process above.
     Result<sdk::ExecProgram> exec_program(const sdk::ProcessTask& task,
                                           const sdk::ExecRequest& request) override {
         return task.exec_program(request.command);
