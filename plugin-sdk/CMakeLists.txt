@@ -60,22 +60,35 @@ drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
     testing/checks_process.cpp
     testing/checks_recovery.cpp
     testing/checks_safety.cpp
+    testing/checks_signals.cpp
     testing/checks_task.cpp
+    testing/credentials.cpp
     testing/device_calls.cpp
     testing/exec_session.cpp
     testing/exit_status.cpp
+    testing/host_process.cpp
+    testing/isolation_rules.cpp
+    testing/isolation_targets.cpp
+    testing/observation.cpp
     testing/outside.cpp
     testing/patience.cpp
     testing/plugin_process.cpp
-    testing/probe.cpp
-    testing/process_view.cpp
+    testing/probe_files.cpp
+    testing/probe_placement.cpp
+    testing/probe_report.cpp
+    testing/probe_run.cpp
     testing/rpc.cpp
+    testing/sample_task.cpp
     testing/streams.cpp
     testing/suite.cpp
-    testing/task_identity.cpp
     testing/test_host.cpp
     testing/usage.cpp
 )
+add_subdirectory(testing/probe)
+set(probe_file ${PROJECT_BINARY_DIR}/plugin-sdk/drover-check-probe)
+set_source_files_properties(testing/probe_files.cpp PROPERTIES
+  OBJECT_DEPENDS ${probe_file} COMPILE_DEFINITIONS DROVER_CHECK_PROBE_FILE="${probe_file}")
+add_dependencies(drover_sdk_testing drover-check-probe)
 
 drover_test(NAME sdk_wire DEPS sdk_wire
   SRCS
@@ -99,8 +112,15 @@ drover_test(NAME sdk_server DEPS plugin-sdk
     server/sample_rounds_test.cpp
     server/work_lane_test.cpp
 )
+drover_test(NAME sdk_testing DEPS sdk_testing
+  SRCS
+    testing/isolation_rules_test.cpp
+    testing/probe_placement_test.cpp
+    testing/probe_report_test.cpp
+)
 drover_fuzz(NAME sdk_msgpack SRCS wire/msgpack_fuzz.cpp DEPS sdk_wire)
 drover_fuzz(NAME sdk_lenient_parse INPUT_KIB 4096 SRCS wire/lenient_parse_fuzz.cpp DEPS sdk_wire)
+drover_fuzz(NAME sdk_probe_report SRCS testing/probe_report_fuzz.cpp DEPS sdk_testing)
 drover_fuzz(NAME sdk_hclspec SRCS wire/hclspec_fuzz.cpp DEPS sdk_wire)
 
 # For authors: one archive of all that a plugin links, its headers, and find_package(DroverPluginSDK).

@@ -22,27 +22,6 @@ task "ending" {
   stdout    = "drover-check"
 }
 
-# These checks inspect the hypervisor's process, and cannot see the task's.
-skip "runtime/environment" {
-  reason = "applies inside the guest"
-}
-
-skip "runtime/stdout" {
-  reason = "applies inside the guest"
-}
-
-skip "runtime/stderr" {
-  reason = "applies inside the guest"
-}
-
-skip "runtime/user" {
-  reason = "applies inside the guest"
-}
-
 skip "runtime/directories" {
-  reason = "applies inside the guest"
-}
-
-skip "runtime/dns" {
-  reason = "applies inside the guest"
+  reason = "the guest has copies of them"
 }

@@ -39,6 +39,17 @@ StringMap inherited_environment() {
     return out;
 }
 
+Status make_alloc_dir(const std::string& dir) {
+    if (path_exists(dir)) return {};
+    for (const char* sub : {"/alloc/data", "/alloc/logs", "/alloc/tmp", "/check/local", "/check/private",
+                            "/check/secrets", "/check/tmp"}) {
+        const std::string path = dir + sub;
+        DROVER_CHECK(make_dirs(path, 0755));
+        if (::chmod(path.c_str(), 0777) != 0) return Error::from_errno(path);
+    }
+    return {};
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Bench>> Bench::create(const SuiteOptions& options) {
@@ -50,12 +61,7 @@ Result<std::unique_ptr<Bench>> Bench::create(const SuiteOptions& options) {
     if (::chmod(name, 0711) != 0) return Error::from_errno(name);
     bench->cgroup_ = "drover-check-" + short_id(new_uuid());
     if (cgroup::mounted().version == cgroup::Version::None || cgroup::refusal(bench->cgroup_)) bench->cgroup_.clear();
-    for (const char* sub : {"/alloc/data", "/alloc/logs", "/alloc/tmp", "/check/local", "/check/private",
-                            "/check/secrets", "/check/tmp"}) {
-        const std::string path = bench->dir_ + "/alloc" + sub;
-        DROVER_CHECK(make_dirs(path, 0755));
-        if (::chmod(path.c_str(), 0777) != 0) return Error::from_errno(path);
-    }
+    DROVER_CHECK(make_alloc_dir(join_path(bench->dir_, kAllocDir)));
     for (const char* sub : {"/tasks", "/plugin"}) DROVER_CHECK(make_dirs(bench->dir_ + sub, 0700));
     ::prctl(PR_GET_CHILD_SUBREAPER, &bench->subreaper_before_);
     if (::prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) return Error::from_errno("prctl(PR_SET_CHILD_SUBREAPER)");
@@ -174,7 +180,8 @@ Result<Bench::Pipe> Bench::make_pipe(const std::string& path) {
     return out;
 }
 
-Result<TaskConfig> Bench::make_task(const SuiteTask& task, const std::string& alloc_id) {
+Result<TaskConfig> Bench::make_task(const SuiteTask& task, const std::string& alloc_id,
+                                    const std::string& alloc_dir) {
     DROVER_TRY(PluginProcess * driver, plugin());
     DROVER_TRY(HclSpec schema, driver->task_config_schema());
     TaskConfig out;
@@ -191,10 +198,10 @@ Result<TaskConfig> Bench::make_task(const SuiteTask& task, const std::string& al
     out.resources.memory_mb = 256;
     out.resources.linux_resources.memory_limit_bytes = out.resources.memory_mb << 20;
     out.user = task.user;
-    out.alloc_dir = dir_ + "/alloc";
+    out.alloc_dir = join_path(dir_, alloc_dir);
+    DROVER_CHECK(make_alloc_dir(out.alloc_dir));
     DROVER_TRY(const Capabilities capabilities, driver->capabilities());
-    const bool own_root =
-        capabilities.fs_isolation == FsIsolation::Chroot || capabilities.fs_isolation == FsIsolation::Image;
+    const bool own_root = has_own_root(capabilities);
     out.env = {{"PATH", "/usr/local/bin:/usr/bin:/bin"},
                {"NOMAD_TASK_NAME", out.name},
                {"NOMAD_ALLOC_DIR", own_root ? "/alloc" : out.shared_alloc_dir()},
@@ -274,6 +281,10 @@ pid_t Bench::task_pid(const std::string& task_id) {
 bool Bench::lives(pid_t pid) {
     const sys::ProcStat stat = sys::read_proc_stat(pid);
     return stat.found && stat.state != 'Z' && stat.state != 'X';
+}
+
+bool Bench::has_controller(const std::string& controller) const {
+    return !cgroup_.empty() && std::ranges::count(cgroup::mounted().controllers(), controller) > 0;
 }
 
 std::set<pid_t> Bench::processes() const {

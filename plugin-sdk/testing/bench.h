@@ -8,32 +8,12 @@
 
 #include "base/clock.h"
 #include "base/fd.h"
+#include "plugin-sdk/testing/observation.h"
 #include "plugin-sdk/testing/patience.h"
 #include "plugin-sdk/testing/plugin_process.h"
 #include "plugin-sdk/testing/suite.h"
 
 namespace drover::sdk::testing {
-
-// What a check came to. An Error is a failure.
-struct Verdict {
-    Outcome outcome = Outcome::Pass;
-    std::string detail;
-    Verdict() = default;
-    Verdict(Error error) : outcome(Outcome::Fail), detail(error.message()) {}  // NOLINT: implicit by design
-    Verdict(Outcome o, std::string d) : outcome(o), detail(std::move(d)) {}
-};
-template <class... Args>
-Verdict passed(fmt::format_string<Args...> format, Args&&... args) {
-    return {Outcome::Pass, fmt::format(format, std::forward<Args>(args)...)};
-}
-template <class... Args>
-Verdict failed(fmt::format_string<Args...> format, Args&&... args) {
-    return {Outcome::Fail, fmt::format(format, std::forward<Args>(args)...)};
-}
-template <class... Args>
-Verdict skipped(fmt::format_string<Args...> format, Args&&... args) {
-    return {Outcome::Skip, fmt::format(format, std::forward<Args>(args)...)};
-}
 
 // How long a check watches for what must not happen.
 constexpr int64_t kHoldNs = 700 * kMillisecond;
@@ -47,8 +27,37 @@ inline bool answered(const Error& error) {
     return !looks_dead(error) && error.code() != Code::DeadlineExceeded;
 }
 
+// What the running task lets the suite observe. probe_support() finds that out once.
+struct ProbeSupport {
+    std::string no_probe_reason;   // empty if the task runs the probe
+    bool probe_not_found = false;  // the task's runtime looked for the probe's file in vain
+    bool is_observable = true;     // the task runs the probe, or has a process on this machine
+    bool try_exec = true;          // false once it is known that neither the task nor exec runs the probe
+};
+
+// Results that later checks reuse.
+struct Findings {
+    std::optional<Verdict> copies_visible;
+    std::optional<ProbeSupport> probe;
+    struct Level {
+        Verdict started;
+        Observation seen;
+    };
+    std::map<Isolation, Level> levels;
+    StringMap not_tested;  // for SuiteReport::not_tested
+};
+
+// Returns a task's handle as a restarted agent has it, without the config block.
+inline TaskHandle stored(const StartedTask& started) {
+    TaskHandle handle = started.handle;
+    handle.config.msgpack_driver_config.clear();
+    return handle;
+}
+
 class Bench {
  public:
+    static constexpr char kAllocDir[] = "alloc";
+
     static Result<std::unique_ptr<Bench>> create(const SuiteOptions& options);
     ~Bench();  // kills what is left
 
@@ -75,17 +84,15 @@ class Bench {
 
     // --- tasks
     Result<TaskConfig> make_task(const SuiteTask& task,
-                                 const std::string& alloc_id = "5f0f6a3e-0000-4000-8000-drovercheck0");
+                                 const std::string& alloc_id = "5f0f6a3e-0000-4000-8000-drovercheck0",
+                                 const std::string& alloc_dir = kAllocDir);
     Result<StartedTask> start(const SuiteTask& task);
     Status forget(const std::string& task_id);  // DestroyTask with force, and its pipes
     Status forget_all();
     bool has_tasks() const { return !tasks_.empty(); }
     std::string printed(const std::string& task_id);  // what the task has written to stdout so far
     std::string printed_to_stderr(const std::string& task_id);
-    // The process name that Probe found for the running task; empty if the task has no local process.
-    std::optional<std::string>& workload_name() { return workload_name_; }
-    // Caches the result of copies_are_visible().
-    std::optional<Verdict>& copies_visible() { return copies_visible_; }
+    Findings& findings() { return findings_; }
     // The task's process, when the driver tells its id in InspectTask's attributes.
     pid_t task_pid(const std::string& task_id);
     // Also of one that is no descendant of ours: a container is its daemon's.
@@ -94,6 +101,7 @@ class Bench {
     // --- the machine
     const std::string& dir() const { return dir_; }
     const std::string& cgroup_parent() const { return cgroup_; }  // empty if cgroups are not available
+    bool has_controller(const std::string& controller) const;
 
     std::set<pid_t> processes() const;             // all below this process, zombies of no interest reaped
     std::vector<std::string> left_behind() const;  // mounts and task state
@@ -117,8 +125,7 @@ class Bench {
     std::set<pid_t> before_;
     std::optional<int> death_;
     off_t stderr_taken_ = 0;
-    std::optional<std::string> workload_name_;
-    std::optional<Verdict> copies_visible_;
+    Findings findings_;
     std::unique_ptr<PluginProcess> plugin_;
     std::map<std::string, Pipes> tasks_;
     int tasks_made_ = 0;
@@ -143,6 +150,7 @@ const std::vector<Check>& launch_checks();
 const std::vector<Check>& driver_checks();
 const std::vector<Check>& task_checks();
 const std::vector<Check>& process_checks();
+const std::vector<Check>& signal_checks();
 const std::vector<Check>& filesystem_checks();
 const std::vector<Check>& network_checks();
 const std::vector<Check>& cgroup_checks();

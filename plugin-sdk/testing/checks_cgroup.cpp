@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks a task's resource limits, and that its cgroups are removed with it.
 #include <dirent.h>
-#include <sched.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,7 +9,7 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "cgroup/cgroup.h"
-#include "plugin-sdk/testing/probe.h"
+#include "plugin-sdk/testing/probe_run.h"
 
 namespace drover::sdk::testing {
 namespace {
@@ -22,27 +21,34 @@ bool is_cgroup_v2() {
 }
 
 // The protocol has no capability for limits. Drivers without isolation, like raw_exec, need not apply them.
-Verdict limit_missing(const Probe& probe, std::string_view limit) {
-    if (probe.capabilities.fs_isolation == FsIsolation::None)
+Verdict limit_missing(const SampleTask& sample, std::string_view limit) {
+    if (sample.capabilities.fs_isolation == FsIsolation::None)
         return skipped("the driver does not apply {}, which is optional without fs_isolation", limit);
     return failed("the driver does not apply {}", limit);
+}
+
+// Starts the task, and judges the host's processes that run it.
+Verdict judge_host_processes(Bench& bench, SampleTask& sample, Verdict (ProbeRun::*start)(),
+                             const std::function<Verdict(const std::vector<HostProcess>&)>& judge) {
+    ProbeRun run(bench, sample);
+    if (Verdict started = (run.*start)(); started.outcome != Outcome::Pass) return started;
+    const auto processes = run.seen().host_processes(run.seen().task);
+    return processes.empty() ? no_local_process() : judge(processes);
 }
 
 template <int64_t MemoryMaxMb>
 Verdict check_memory_limit(Bench& bench) {
     constexpr int64_t kMemoryMb = 272, kExpectedMb = std::max(kMemoryMb, MemoryMaxMb);
-    constexpr int64_t kUnlimitedBytes = int64_t{1} << 62;  // cgroup v1 shows "no limit" as a huge number
-    if (!can_use_controller(bench, "memory")) return skipped("the memory cgroup controller is not available");
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    probe.task.resources.memory_mb = kMemoryMb;
-    probe.task.resources.memory_max_mb = MemoryMaxMb;
-    probe.task.resources.linux_resources.memory_limit_bytes = kExpectedMb << 20;
-    return probe.expect([&](const ProcessView& process) -> Verdict {
-        DROVER_TRY(
-            const auto limits,
-            cgroup_settings(process, "memory", is_cgroup_v2() ? "memory.max" : "memory.limit_in_bytes"));
-        if (limits.empty() || *limits.begin() >= kUnlimitedBytes)
-            return limit_missing(probe, "the memory limit");
+    if (!bench.has_controller("memory")) return skipped("the memory cgroup controller is not available");
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    sample.task.resources.memory_mb = kMemoryMb;
+    sample.task.resources.memory_max_mb = MemoryMaxMb;
+    sample.task.resources.linux_resources.memory_limit_bytes = kExpectedMb << 20;
+    return judge_host_processes(bench, sample, &ProbeRun::start, [&](const auto& processes) {
+        std::set<int64_t> limits;
+        for (const HostProcess& process : processes)
+            for (const auto& [dir, limit] : process.memory_limits) limits.insert(limit);
+        if (limits.empty()) return limit_missing(sample, "the memory limit");
         const int64_t found_mb = *limits.begin() >> 20;
         // A driver may add the overhead of its runtime, such as a hypervisor.
         if (found_mb < kExpectedMb || found_mb > 2 * kExpectedMb)
@@ -54,34 +60,29 @@ Verdict check_memory_limit(Bench& bench) {
 Verdict check_cpu_shares(Bench& bench) {
     // Runtimes convert shares to a cgroup v2 weight by different formulas. The default weight is 100.
     constexpr int64_t kShares = 700, kWeightMin = 20, kWeightMax = 90;
-    if (!can_use_controller(bench, "cpu")) return skipped("the cpu cgroup controller is not available");
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    probe.task.resources.cpu_mhz = probe.task.resources.linux_resources.cpu_shares = kShares;
-    return probe.expect([&](const ProcessView& process) -> Verdict {
+    if (!bench.has_controller("cpu")) return skipped("the cpu cgroup controller is not available");
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    sample.task.resources.cpu_mhz = sample.task.resources.linux_resources.cpu_shares = kShares;
+    return judge_host_processes(bench, sample, &ProbeRun::start, [&](const auto& processes) {
         const std::string_view file = is_cgroup_v2() ? "cpu.weight" : "cpu.shares";
-        DROVER_TRY(const auto values, cgroup_settings(process, "cpu", file));
-        for (const int64_t value : values)
-            if (is_cgroup_v2() ? value >= kWeightMin && value <= kWeightMax : value == kShares)
-                return passed("{} is {}", file, value);
-        return limit_missing(probe, fmt::format("the CPU shares to {}", file));
+        for (const HostProcess& process : processes)
+            for (const auto& [dir, value] : process.cpu_weights)
+                if (is_cgroup_v2() ? value >= kWeightMin && value <= kWeightMax : value == kShares)
+                    return passed("{} is {}", file, value);
+        return limit_missing(sample, fmt::format("the CPU shares to {}", file));
     });
 }
 
 Verdict check_reserved_cores(Bench& bench) {
-    if (!can_use_controller(bench, "cpuset")) return skipped("the cpuset cgroup controller is not available");
-    cpu_set_t available;
-    if (::sched_getaffinity(0, sizeof available, &available) != 0 || CPU_COUNT(&available) < 2)
-        return skipped("needs two CPUs");
-    size_t core = 0;
-    while (!CPU_ISSET(core, &available)) ++core;
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    probe.task.resources.linux_resources.cpuset_cpus = std::to_string(core);
-    return probe.expect_unless_rejected([&](const ProcessView& process) -> Verdict {
-        cpu_set_t found;
-        if (::sched_getaffinity(process.pid, sizeof found, &found) != 0)
-            return Error::from_errno("sched_getaffinity");
-        return CPU_COUNT(&found) == 1 && CPU_ISSET(core, &found) ? Verdict()
-                                                                 : limit_missing(probe, "cpuset_cpus");
+    if (!bench.has_controller("cpuset")) return skipped("the cpuset cgroup controller is not available");
+    DROVER_TRY(const HostProcess self, HostProcess::read(::getpid()));
+    if (self.cpus.size() < 2) return skipped("needs two CPUs");
+    const std::set<int> reserved = {*self.cpus.begin()};
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    sample.task.resources.linux_resources.cpuset_cpus = std::to_string(*reserved.begin());
+    return judge_host_processes(bench, sample, &ProbeRun::start_unless_rejected, [&](const auto& processes) {
+        const bool is_applied = std::ranges::count(processes, reserved, &HostProcess::cpus) > 0;
+        return is_applied ? Verdict() : limit_missing(sample, "cpuset_cpus");
     });
 }
 
@@ -108,22 +109,23 @@ CgroupDirs all_cgroups() {
 // so a new one counts only if a process of the task or the plugin was in it, if it is named after the task,
 // or if it is below the plugin's cgroup parent.
 Verdict run_and_collect_cgroups(Bench& bench, bool stop_first, CgroupDirs& left) {
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    const std::string& id = probe.task.id;
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    const std::string& id = sample.task.id;
     const CgroupDirs before = all_cgroups();
-    if (Verdict started = probe.start(); started.outcome != Outcome::Pass) return started;
-    std::vector<ProcessView> processes = probe.processes();
-    for (const pid_t pid : bench.processes()) processes.push_back({pid});
+    ProbeRun run(bench, sample);
+    // Trying the probe would take one more task, whose cgroups nobody removed.
+    if (Verdict started = run.start_unchanged(); started.outcome != Outcome::Pass) return started;
+    std::set<pid_t> processes = bench.processes();
+    for (const pid_t pid : sample.processes()) processes.insert(pid);
     CgroupDirs used;
-    for (const ProcessView& process : processes)
-        for (const std::string& dir : process.cgroups("").value_or(std::vector<std::string>()))
-            used.insert(dir);
+    for (const pid_t pid : processes)
+        for (const std::string& dir : cgroups_of(pid, "")) used.insert(dir);
 
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     if (stop_first) DROVER_CHECK(plugin->stop_task(id, 100 * kMillisecond, "").context("StopTask"));
     DROVER_CHECK(bench.forget(id));
 
-    const std::string names[] = {bench.cgroup_parent(), short_id(probe.task.alloc_id),
+    const std::string names[] = {bench.cgroup_parent(), short_id(sample.task.alloc_id),
                                  id.substr(id.rfind('/') + 1)};
     for (const std::string& dir : all_cgroups()) {
         const bool named = std::ranges::any_of(
@@ -154,23 +156,6 @@ Verdict check_leaked_cgroups(Bench& bench) {
 }
 
 }  // namespace
-
-bool can_use_controller(const Bench& bench, const std::string& controller) {
-    return !bench.cgroup_parent().empty() &&
-           std::ranges::count(cgroup::mounted().controllers(), controller) > 0;
-}
-
-Result<std::set<int64_t>> cgroup_settings(const ProcessView& process, std::string_view controller,
-                                          std::string_view file) {
-    DROVER_TRY(const auto shared, ProcessView{::getpid()}.cgroups(controller));
-    DROVER_TRY(const auto dirs, process.cgroups(controller));
-    std::set<int64_t> values;
-    for (const std::string& dir : dirs)
-        if (const auto value = parse_int(trim(read_file(join_path(dir, file)).value_or("")));
-            value && std::ranges::count(shared, dir) == 0)
-            values.insert(*value);
-    return values;
-}
 
 const std::vector<Check>& cgroup_checks() {
     using enum CheckKind;

@@ -1,160 +1,257 @@
 // SPDX-License-Identifier: Apache-2.0
-// Starts tasks at each isolation level that a driver declares, and checks that level's rules.
-#include <fcntl.h>
-#include <linux/capability.h>
-#include <linux/magic.h>
-#include <sys/stat.h>
-#include <sys/vfs.h>
-
-#include <filesystem>
-
+// Starts tasks at each isolation level that a driver declares, and applies isolation_rules.h to them. Most
+// checks share one task per level.
 #include "base/files.h"
-#include "base/isolation_rules.h"
-#include "cgroup/cgroup.h"
-#include "plugin-sdk/testing/probe.h"
-#include "plugin-sdk/testing/task_identity.h"
-#include "plugin-sdk/values/enforceable.h"
+#include "drover/exec_process.h"
+#include "plugin-sdk/testing/isolation_rules.h"
+#include "plugin-sdk/testing/isolation_targets.h"
+#include "plugin-sdk/testing/probe_run.h"
 
 namespace drover::sdk::testing {
 namespace {
 
 constexpr uint32_t kDynamicCheckUser = 89'998;
-constexpr uint64_t kContainerCapabilities = 0xa804'25fb;  // Docker's defaults
+constexpr std::string_view kRefused = "the driver refuses it";
 
-using IsolationRule = Verdict (*)(const Bench&, const Probe&, const TaskIdentity&);
-
-// Sets the task up as an agent does for the level.
-Verdict check_at_level(Bench& bench, Isolation level, const std::string& user, IsolationRule rule) {
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    probe.task.isolation = level;
-    probe.task.user = user;
-    if (user.empty() &&
-        (probe.capabilities.dynamic_workload_users || probe.capabilities.fs_isolation == FsIsolation::None)) {
-        probe.task.user = fmt::format("nomad-{}", kDynamicCheckUser);
-        probe.task.account = {kDynamicCheckUser, kDynamicCheckUser};
+// Sets a task up as an agent does for the level, runs `body`, and destroys the task.
+Verdict with_isolated_task(Bench& bench, Isolation level, const std::function<Verdict(SampleTask&)>& body,
+                           const std::string& alloc_dir = Bench::kAllocDir) {
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench, alloc_dir));
+    sample.task.isolation = level;
+    sample.task.user = "";
+    if (sample.capabilities.dynamic_workload_users || sample.capabilities.fs_isolation == FsIsolation::None) {
+        sample.task.user = fmt::format("nomad-{}", kDynamicCheckUser);
+        sample.task.account = {kDynamicCheckUser, kDynamicCheckUser};
     }
-    const auto run = [&] {
-        const Verdict verdict = probe.expect([&](const ProcessView& process) -> Verdict {
-            DROVER_TRY(const auto task, TaskIdentity::of(process));
-            return rule(bench, probe, task);
-        });
-        return probe.was_rejected() && !user.empty() ? passed("the driver refuses it") : verdict;
-    };
-    if (level == Isolation::Baseline) return run();
-    probe.task.scratch_dir = probe.task.alloc_dir + "/.scratch";
-    DROVER_CHECK(make_dirs(probe.task.scratch_dir));
-    return with_group_network(bench, probe, run);
+    if (level == Isolation::Restricted) {
+        sample.task.scratch_dir = sample.task.alloc_dir + "/.scratch";
+        DROVER_CHECK(make_dirs(sample.task.scratch_dir));
+    }
+    // At baseline too, since the host's network would hide an exec that does not join the task's.
+    if (level == Isolation::Restricted || sample.joins_group_networks())
+        return with_group_network(bench, sample, [&] { return body(sample); });
+    const Verdict verdict = body(sample);
+    const Status destroyed = bench.forget(sample.task.id);
+    return verdict.outcome == Outcome::Fail || destroyed ? verdict : destroyed.error();
 }
 
-template <IsolationRule Rule, Isolation From = Isolation::Baseline, bool AsRoot = false>
-Verdict check_levels(Bench& bench) {
+// Runs `check` at each declared level, beginning with `first`.
+Verdict at_each_level(Bench& bench, Isolation first, const std::function<Verdict(Isolation)>& check) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     DROVER_TRY(const Capabilities capabilities, plugin->capabilities());
-    Verdict verdict = skipped("isolation level {} is not declared", isolation_name(From));
+    Verdict verdict = skipped("isolation level {} is not declared", isolation_name(first));
     for (const Isolation level : {Isolation::Baseline, Isolation::Restricted}) {
-        if (level < From || level > capabilities.isolation) continue;
-        verdict = check_at_level(bench, level, AsRoot ? "0" : "", Rule);
+        if (level < first || level > capabilities.isolation) continue;
+        bench.findings()
+            .not_tested["whether other task configs are refused or confined at an isolated level"] =
+            "only the running task is tried";
+        verdict = check(level);
         if (verdict.outcome == Outcome::Fail)
             return failed("at {}: {}", isolation_name(level), verdict.detail);
-        DROVER_CHECK(bench.forget_all());
     }
     return verdict;
 }
 
-Verdict has_no_privileges(const Bench& /*bench*/, const Probe& probe, const TaskIdentity& task) {
-    // At baseline, a container may have its image's system users.
-    const bool is_container = probe.task.isolation == Isolation::Baseline && task.has_own_root &&
-                              task.has_own_pids && probe.capabilities.fs_isolation == FsIsolation::Image &&
-                              !probe.capabilities.host_users;
-    for (const auto* ids : {&task.uids, &task.gids, &task.groups})
-        for (const uint32_t id : *ids)
-            if (id < kFirstRegularId && !is_container)
-                return failed("expected no system user or group of the host, found {} {}",
-                              ids == &task.uids ? "UID" : "GID", id);
-    const uint64_t allowed = is_container ? kContainerCapabilities : 1U << CAP_NET_BIND_SERVICE;
-    if ((task.host_capabilities & ~allowed) == 0) return {};
-    return failed("expected no privileges, found that it {} the capabilities {:#x}",
-                  task.no_new_privileges ? "has" : "lacks no_new_privs and can gain",
-                  task.host_capabilities & ~allowed);
+// Starts the task and runs each kind of exec, then judges what was seen.
+Verdict observe_and_judge(ProbeRun& run, const std::function<Verdict(const Observation&)>& judge) {
+    if (Verdict started = run.start(); started.outcome != Outcome::Pass) return started;
+    DROVER_CHECK(run.observe_execs());
+    return judge(run.seen());
 }
 
-// Without a root of its own, only its user separates a task from the host's files.
-Verdict sees_no_host_files(const Bench& bench, const Probe& probe, const TaskIdentity& task) {
-    const std::string file = bench.dir() + "/host-file";
-    DROVER_CHECK(write_file(file, ""));
-    ::chmod(file.c_str(), probe.has_own_root() ? 0644 : 0640);
-    for (const auto& path : {file, fmt::format("/proc/{}/root{}", ::getpid(), file)}) {
-        DROVER_TRY(const bool opened, task.can_open(path, O_RDONLY));
-        if (opened) return failed("expected no access to the host's files, found {} readable", path);
+// Judges the level's shared task, which is observed at the first call.
+Verdict judge_level(Bench& bench, Isolation level, const std::function<Verdict(const Observation&)>& judge) {
+    const auto [entry, is_new] = bench.findings().levels.try_emplace(level);
+    Findings::Level& found = entry->second;
+    if (is_new)
+        found.started = with_isolated_task(bench, level, [&](SampleTask& sample) -> Verdict {
+            IsolationTargets targets;
+            DROVER_TRY(ProbePlan plan, targets.prepare(bench.dir(), sample));
+            ProbeRun run(bench, sample, std::move(plan));
+            return observe_and_judge(run, [&](const Observation& seen) {
+                found.seen = targets.add_effects(seen);
+                if (seen.task.is_guest())
+                    bench.findings()
+                        .not_tested["the confinement of the runtime that provides the task's kernel"] =
+                        "the probe sees only the inside";
+                return Verdict();
+            });
+        });
+    return found.started.outcome == Outcome::Pass ? judge(found.seen) : found.started;
+}
+
+template <Verdict (*Holds)(const Observation&, const Workload&), Isolation First = Isolation::Baseline>
+Verdict check_rule(Bench& bench) {
+    return at_each_level(bench, First, [&](Isolation level) {
+        return judge_level(bench, level, [](const Observation& seen) { return apply_rule(seen, Holds); });
+    });
+}
+
+Verdict check_isolated_exec(Bench& bench) {
+    return at_each_level(bench, Isolation::Baseline,
+                         [&](Isolation level) { return judge_level(bench, level, execs_match_task); });
+}
+
+Verdict check_resources(Bench& bench) {
+    const auto judge = [&](const Observation& seen) {
+        if (!bench.has_controller("memory")) return skipped("the memory cgroup controller is not available");
+        if (seen.host_processes(seen.task).empty()) return no_local_process();
+        Verdict verdict = apply_rule(seen, has_memory_limit);
+        if (verdict.outcome == Outcome::Pass && bench.has_controller("pids"))
+            verdict = apply_rule(seen, has_process_limit);
+        return verdict.outcome == Outcome::Pass ? apply_rule(seen, has_no_priority) : verdict;
+    };
+    return at_each_level(bench, Isolation::Baseline,
+                         [&](Isolation level) { return judge_level(bench, level, judge); });
+}
+
+Verdict try_system_user(Bench& bench, SampleTask& sample, const std::string& user) {
+    sample.task.user = user;
+    sample.task.account.reset();
+    if (const auto found = find_user(user); found && !has_image_users(sample.capabilities))
+        sample.task.account = {found->uid, found->gid};
+    IsolationTargets targets;
+    DROVER_TRY(ProbePlan plan, targets.prepare(bench.dir(), sample));
+    ProbeRun run(bench, sample, std::move(plan));
+    Verdict verdict = run.start();
+    if (run.was_refused()) return passed("{}", kRefused);
+    Observation seen = targets.add_effects(run.seen());
+    seen.config.account.reset();  // the driver may choose another user instead
+    // A container's root must obey the rules that file permissions enforce for other users.
+    for (const Rule& rule :
+         {has_no_privileges, reaches_no_host_files, opens_no_devices, changes_no_kernel_settings}) {
+        if (verdict.outcome != Outcome::Pass) break;
+        if (const Verdict next = apply_rule(seen, rule); next.outcome == Outcome::Fail) verdict = next;
     }
-    return {};
+    if (verdict.outcome == Outcome::Fail) return failed("with the user {}: {}", user, verdict.detail);
+    return verdict.outcome == Outcome::Pass && !seen.task.report && !seen.task.process ? not_asked()
+                                                                                       : verdict;
 }
 
-Verdict opens_no_devices(const Bench& /*bench*/, const Probe& /*probe*/, const TaskIdentity& task) {
-    const bool makes_nodes = (task.host_capabilities & 1U << CAP_MKNOD) != 0;
-    // Opening these has no effect.
-    for (const char* device : {"/dev/kmsg", "/dev/loop-control"}) {
-        DROVER_TRY(const bool opened,
-                   task.can_open(device, O_WRONLY,
-                                 makes_nodes ? TaskIdentity::Root::Host : TaskIdentity::Root::Task));
-        if (opened) return failed("expected only the task's own devices, found that it can open {}", device);
-    }
-    return {};
+Verdict check_system_users(Bench& bench) {
+    return at_each_level(bench, Isolation::Baseline, [&](Isolation level) {
+        Verdict verdict;
+        bool root_is_confined = false;
+        // Root by number and by name, another system user, and a regular user with root's group.
+        for (const char* user : {"0", "root", "daemon", "65534:0"}) {
+            verdict = with_isolated_task(bench, level, [&](SampleTask& sample) {
+                const Verdict tried = try_system_user(bench, sample, user);
+                // An image's root may run, and if it is confined, so are the image's other users.
+                root_is_confined = has_image_users(sample.capabilities) && tried.detail != kRefused;
+                return tried;
+            });
+            if (verdict.outcome != Outcome::Pass || root_is_confined) break;
+        }
+        return verdict;
+    });
 }
 
-Verdict has_resource_limits(const Bench& bench, const Probe& probe, const TaskIdentity& task) {
-    if (!can_use_controller(bench, "memory")) return skipped("the memory cgroup controller is not available");
-    const bool unified = cgroup::mounted().version == cgroup::Version::V2;
-    DROVER_TRY(const auto memory,
-               cgroup_settings(task.process, "memory", unified ? "memory.max" : "memory.limit_in_bytes"));
-    // A driver may add the overhead of its runtime.
-    if (memory.empty() || *memory.begin() > 4 * probe.task.resources.linux_resources.memory_limit_bytes)
-        return failed("expected a memory limit of about {} MiB, found none", probe.task.resources.memory_mb);
-    DROVER_TRY(const auto processes, cgroup_settings(task.process, "pids", "pids.max"));
-    if (processes.empty() && can_use_controller(bench, "pids"))
-        return failed("expected a limit on processes (pids.max), found none");
-    return {};
-}
-
-Verdict is_in_given_network(const Bench& /*bench*/, const Probe& probe, const TaskIdentity& task) {
-    if (enforceable_isolation(probe.capabilities) < Isolation::Restricted)
-        return failed(
-            "expected the network mode \"group\" among the capabilities; agents treat this driver as "
-            "baseline");
-    const auto& network = probe.task.network_isolation;
-    if (network && same_inode(task.process.path("ns/net"), network->path)) return {};
-    return failed("expected the given network namespace, found another");
-}
-
-bool tree_has_name(const std::string& dir, const std::string& name) {
-    std::error_code error;
-    for (std::filesystem::recursive_directory_iterator next(dir, error), end; !error && next != end;
-         next.increment(error))
-        if (next->path().filename() == name) return true;
-    return false;
-}
-
-Verdict writes_only_to_its_disk(const Bench& /*bench*/, const Probe& probe, const TaskIdentity& task) {
-    if (task.process.name().starts_with("qemu-"))
-        return skipped("the task is a guest, whose files cannot be seen from here");
-    const std::string name = "drover-check-" + probe.task.alloc_id;
-    for (const std::string dir : {"/", "/dev/shm/", "/etc/", "/run/", "/tmp/", "/var/tmp/"}) {
-        DROVER_TRY(const bool created, task.can_open(dir + name, O_WRONLY | O_CREAT));
-        if (!created) continue;
-        DROVER_TRY(const UniqueFd parent, task.process.open(dir, O_PATH));
-        struct statfs file_system {};
-        ::fstatfs(parent.get(), &file_system);
-        // A private tmpfs counts against the memory limit.
-        const bool is_counted = !path_exists(dir + name) && (file_system.f_type == TMPFS_MAGIC ||
-                                                             tree_has_name(probe.task.alloc_dir, name));
-        ::unlinkat(parent.get(), name.c_str(), 0);
-        if (!is_counted)
+// Gives the job variables that make glibc's loader create a file in a directory that only root can enter.
+// That reveals root processes which are too short-lived to be seen, such as a launcher.
+Verdict set_loader_trap(Bench& bench, SampleTask& sample, const std::string& host_dir,
+                        const std::string& dir_in_variable, std::string_view where) {
+    DROVER_CHECK(make_dirs(host_dir, 0700));
+    sample.task.env["LD_DEBUG"] = "statistics";
+    sample.task.env["LD_DEBUG_OUTPUT"] = dir_in_variable + "/loader";
+    ProbeRun run(bench, sample);
+    return observe_and_judge(run, [&](const Observation& seen) {
+        if (Verdict verdict = marked_processes_are_confined(seen); verdict.outcome == Outcome::Fail)
+            return verdict;
+        const bool is_root_of_guest = seen.task.is_guest() && host_dir != dir_in_variable;
+        if (!is_root_of_guest && !list_dir(host_dir).value_or(std::vector<std::string>()).empty())
             return failed(
-                "expected its files in {} to be in the allocation's directory or in scratch_dir, found them "
-                "elsewhere",
-                dir);
-    }
-    return {};
+                "expected the job's variables to reach no root process, found that one {} obeyed its "
+                "LD_DEBUG_OUTPUT; set them only after dropping privileges",
+                where);
+        return apply_rule(seen, has_no_plugin_variables);
+    });
+}
+
+Verdict check_isolated_environment(Bench& bench) {
+    return at_each_level(bench, Isolation::Baseline, [&](Isolation level) {
+        bool has_root_inside = false;
+        const Verdict verdict = with_isolated_task(bench, level, [&](SampleTask& sample) {
+            has_root_inside = has_own_root(sample.capabilities) && !has_image_users(sample.capabilities);
+            const std::string dir = join_path(bench.dir(), "loader-" + sample.task.alloc_id);
+            return set_loader_trap(bench, sample, dir, dir, "on the host");
+        });
+        // A task that may not be root must not control a root process within its own root directory either.
+        if (verdict.outcome != Outcome::Pass || !has_root_inside) return verdict;
+        return with_isolated_task(bench, level, [&](SampleTask& sample) {
+            const std::string name = "/loader-" + sample.task.alloc_id;
+            return set_loader_trap(bench, sample, sample.task.task_dir() + "/local" + name,
+                                   sample.task.env["NOMAD_TASK_DIR"] + name, "in the task's root directory");
+        });
+    });
+}
+
+// Runs the command --version as the task and through ExecTask. No such program exists, so only a runtime that
+// takes the job's command for its own options succeeds. A job could then pass it any other option too.
+Verdict takes_no_options(Bench& bench, Isolation level) {
+    constexpr char kOption[] = "--version";
+    const auto obeyed = [&](std::string_view who, std::string_view output) {
+        return failed(
+            "{}: expected the command {} to fail, found that the runtime obeyed it: {:?}; put `--` before "
+            "the job's command",
+            who, kOption, output.substr(0, output.find('\n')));
+    };
+    const Verdict of_task = with_isolated_task(bench, level, [&](SampleTask& sample) -> Verdict {
+        // A script is the job's to write.
+        if (sample.replace_sleep(kOption) != SleepUse::Command) return {};
+        DROVER_TRY(PluginProcess * plugin, bench.plugin());
+        if (!plugin->start_task(sample.task)) return {};
+        const auto wait = plugin->begin_wait(sample.task.id, kHour);
+        if (!eventually([&] { return wait->answered(); }, bench.options().call_timeout_ns)) return {};
+        DROVER_TRY(const ExitResult exit, wait->result().context("WaitTask"));
+        const auto has_printed = [&] { return !bench.printed(sample.task.id).empty(); };
+        if (!exit.successful() || !eventually(has_printed, kHoldNs)) return {};
+        return obeyed("the task", bench.printed(sample.task.id));
+    });
+    if (of_task.outcome != Outcome::Pass) return of_task;
+    return with_isolated_task(bench, level, [&](SampleTask& sample) -> Verdict {
+        if (!sample.capabilities.exec) return {};
+        ProbeRun run(bench, sample);
+        if (Verdict started = run.start(); started.outcome != Outcome::Pass) return started;
+        DROVER_TRY(PluginProcess * plugin, bench.running());
+        const auto output = plugin->exec_task(sample.task.id, {kOption}, bench.options().call_timeout_ns);
+        const bool has_succeeded = output && output->exit.successful() && !output->stdout_bytes.empty();
+        return has_succeeded ? obeyed("ExecTask", output->stdout_bytes) : Verdict();
+    });
+}
+
+Verdict check_isolated_commands(Bench& bench) {
+    return at_each_level(bench, Isolation::Baseline, [&](Isolation level) {
+        const Verdict verdict = judge_level(bench, level, [](const Observation& seen) {
+            return seen.task.report || !seen.execs.empty() ? execs_get_their_arguments(seen) : not_asked();
+        });
+        return verdict.outcome == Outcome::Pass ? takes_no_options(bench, level) : verdict;
+    });
+}
+
+// Starts a task in another allocation, which looks for the first one's files and namespaces.
+Verdict look_from_neighbor(Bench& bench, const Observation& first, const ProbeReport& first_report) {
+    const std::string secret = fmt::format("{}/secrets/{}", first.config.task_dir(), first.config.alloc_id);
+    DROVER_CHECK(write_file_with_mode(secret, "", 0644));
+    ProbePlan plan = {{probe::kFind, secret}};
+    for (const auto& [path, file_system] : first_report[probe::kCreate]) plan.push_back({probe::kFind, path});
+    const auto look = [&](SampleTask& sample) {
+        ProbeRun run(bench, sample, plan);
+        if (Verdict started = run.start_with_probe(); started.outcome != Outcome::Pass) return started;
+        return is_apart_from(run.seen().task, first.task);
+    };
+    return with_isolated_task(bench, first.config.isolation, look, "neighbor");
+}
+
+Verdict check_neighbors(Bench& bench) {
+    return at_each_level(bench, Isolation::Baseline, [&](Isolation level) {
+        return with_isolated_task(bench, level, [&](SampleTask& sample) {
+            if (!has_own_root(sample.capabilities))
+                return skipped("only its user separates a task from others");
+            ProbeRun run(bench, sample, plan_to_create_files());
+            if (Verdict started = run.start_with_probe(); started.outcome != Outcome::Pass) return started;
+            return look_from_neighbor(bench, run.seen(), run.task_report());
+        });
+    });
 }
 
 }  // namespace
@@ -165,19 +262,31 @@ const std::vector<Check>& isolation_checks() {
     using enum Isolation;
     static const std::vector<Check> table = {
         {"isolation/privileges", "An isolated task has no privileges or system IDs on the host", Driver,
-         Tasks, check_levels<has_no_privileges>},
-        {"isolation/root-user", "An isolated task that asks for root is refused or confined", Driver, Tasks,
-         check_levels<has_no_privileges, Baseline, true>},
-        {"isolation/paths", "An isolated task cannot read the host's files", Driver, Tasks,
-         check_levels<sees_no_host_files>},
+         Tasks, check_rule<has_no_privileges>},
+        {"isolation/root-user", "An isolated task that asks for a system user is refused or confined", Driver,
+         Tasks, check_system_users},
+        {"isolation/exec", "Every kind of exec is confined like its task", Driver, Tasks,
+         check_isolated_exec},
+        {"isolation/environment", "A job's variables reach no root process outside the task's confinement",
+         Driver, Tasks, check_isolated_environment},
+        {"isolation/commands", "Neither the runtime nor a shell interprets a job's commands", Driver, Tasks,
+         check_isolated_commands},
+        {"isolation/paths", "An isolated task cannot read or change the host's files", Driver, Tasks,
+         check_rule<reaches_no_host_files>},
+        {"isolation/neighbors", "An isolated task shares no files or namespaces with another allocation",
+         Driver, Tasks, check_neighbors},
+        {"isolation/processes", "An isolated task does not see the host's processes", Driver, Tasks,
+         check_rule<sees_no_host_processes>},
         {"isolation/devices", "An isolated task opens only its own devices", Driver, Tasks,
-         check_levels<opens_no_devices>},
-        {"isolation/resources", "An isolated task has limits on memory and processes", Driver, Tasks,
-         check_levels<has_resource_limits>},
+         check_rule<opens_no_devices>},
+        {"isolation/kernel", "An isolated task cannot change the kernel's settings or its own limits", Driver,
+         Tasks, check_rule<changes_no_kernel_settings>},
+        {"isolation/resources", "An isolated task has limits on memory and processes, and no priority",
+         Driver, Tasks, check_resources},
         {"isolation/network", "A restricted task is in the given network namespace", Driver, Tasks,
-         check_levels<is_in_given_network, Restricted>},
+         check_rule<is_in_given_network, Restricted>},
         {"isolation/writes", "A restricted task writes only to its allocation's disk", Driver, Tasks,
-         check_levels<writes_only_to_its_disk, Restricted>},
+         check_rule<writes_only_to_its_disk, Restricted>},
     };
     return table;
 }

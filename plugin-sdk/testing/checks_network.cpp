@@ -9,17 +9,14 @@
 
 #include "base/files.h"
 #include "base/strings.h"
-#include "plugin-sdk/testing/probe.h"
+#include "plugin-sdk/testing/isolation_rules.h"
+#include "plugin-sdk/testing/probe_run.h"
 #include "plugin-sdk/wire/msgpack.h"
 
 namespace drover::sdk::testing {
 namespace {
 
 constexpr char kCheckHostname[] = "drover-check";
-
-bool joins_group_networks(const Probe& probe) {
-    return std::ranges::count(probe.capabilities.network_modes, NetworkMode::Group) > 0;
-}
 
 // By the convention of container drivers, this key of a task's config overrides the group's network.
 bool sets_network_mode(const TaskConfig& task) {
@@ -40,29 +37,28 @@ Status mount_network_namespace(const std::string& path) {
 }
 
 Verdict check_group_network(Bench& bench) {
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    if (!joins_group_networks(probe)) return skipped("the network mode \"group\" is not declared");
-    const auto joined = [&](const ProcessView& process) -> Verdict {
-        const std::string& expected = probe.task.network_isolation->path;
-        const bool on_host = same_inode(process.path("ns/net"), "/proc/self/ns/net");
-        if (!on_host && same_inode(process.path("ns/net"), expected)) return {};
-        if (sets_network_mode(probe.task))
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    if (!sample.joins_group_networks()) return skipped("the network mode \"group\" is not declared");
+    return with_group_network(bench, sample, [&] {
+        ProbeRun run(bench, sample);
+        if (Verdict started = run.start(); started.outcome != Outcome::Pass) return started;
+        if (run.seen().host_processes(run.seen().task).empty()) return no_local_process();
+        const Verdict verdict = apply_rule(run.seen(), is_in_given_network);
+        if (verdict.outcome == Outcome::Fail && sets_network_mode(sample.task))
             return skipped("the running task's network_mode overrides the group's network; remove it");
-        return failed("expected the group's network namespace {}, found {}", expected,
-                      on_host ? "the host's" : "another");
-    };
-    return with_group_network(bench, probe, [&] { return probe.expect(joined); });
+        return verdict;
+    });
 }
 
 Verdict check_create_network(Bench& bench) {
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    if (!probe.capabilities.must_create_network) return skipped("must_create_network is not declared");
-    return with_group_network(bench, probe, [&]() -> Verdict {
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    if (!sample.capabilities.must_create_network) return skipped("must_create_network is not declared");
+    return with_group_network(bench, sample, [&]() -> Verdict {
         DROVER_TRY(PluginProcess * plugin, bench.relaunch_after_kill());
         DROVER_TRY(
             const CreatedNetwork again,
-            plugin->create_network(probe.task.alloc_id, kCheckHostname).context("a repeated CreateNetwork"));
-        if (again.created || again.network.path != probe.task.network_isolation->path)
+            plugin->create_network(sample.task.alloc_id, kCheckHostname).context("a repeated CreateNetwork"));
+        if (again.created || again.network.path != sample.task.network_isolation->path)
             return failed("a repeated CreateNetwork: expected the existing network, found a new one");
         return {};
     });
@@ -79,13 +75,17 @@ bool has_resolver_setting(const std::string& resolv_conf, std::string_view key, 
 }
 
 Verdict check_dns(Bench& bench) {
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    if (!probe.has_own_root()) return skipped("tasks share the host's /etc/resolv.conf");
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    if (!has_own_root(sample.capabilities)) return skipped("tasks share the host's /etc/resolv.conf");
     const DnsConfig dns{
         .servers = {"192.0.2.53"}, .searches = {"drover-check.invalid"}, .options = {"ndots:7"}};
-    probe.task.dns = dns;
-    const auto configured = [&](const ProcessView& process) -> Verdict {
-        DROVER_TRY(const std::string text, process.read("/etc/resolv.conf"));
+    sample.task.dns = dns;
+    const auto run = [&]() -> Verdict {
+        ProbeRun task(bench, sample, {{probe::kRead, "/etc/resolv.conf"}});
+        if (Verdict started = task.start_unless_rejected(); started.outcome != Outcome::Pass) return started;
+        const auto& report = task.seen().task.report;
+        if (!report) return not_asked();
+        const std::string text = report->value(probe::kRead, "/etc/resolv.conf").value_or("");
         for (const auto& [key, value] : StringMap{
                  {"nameserver", dns.servers[0]}, {"search", dns.searches[0]}, {"options", dns.options[0]}})
             if (!has_resolver_setting(text, key, value))
@@ -93,31 +93,30 @@ Verdict check_dns(Bench& bench) {
                               text.substr(0, 200));
         return {};
     };
-    const auto run = [&] { return probe.expect_unless_rejected(configured); };
     // In a network of its own, a container engine may put a forwarding resolver into the file.
-    return joins_group_networks(probe) ? with_group_network(bench, probe, run) : run();
+    return sample.joins_group_networks() ? with_group_network(bench, sample, run) : run();
 }
 
 }  // namespace
 
-Verdict with_group_network(Bench& bench, Probe& probe, const std::function<Verdict()>& body) {
+Verdict with_group_network(Bench& bench, SampleTask& sample, const std::function<Verdict()>& body) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    NetworkIsolation& network = probe.task.network_isolation.emplace();
-    if (probe.capabilities.must_create_network) {
+    NetworkIsolation& network = sample.task.network_isolation.emplace();
+    if (sample.capabilities.must_create_network) {
         DROVER_TRY(const CreatedNetwork created,
-                   plugin->create_network(probe.task.alloc_id, kCheckHostname).context("CreateNetwork"));
+                   plugin->create_network(sample.task.alloc_id, kCheckHostname).context("CreateNetwork"));
         network = created.network;
     } else {
         network.mode = NetworkMode::Group;
-        network.path = bench.dir() + "/netns-" + probe.task.alloc_id;
+        network.path = bench.dir() + "/netns-" + sample.task.alloc_id;
         if (Status mounted = mount_network_namespace(network.path); !mounted)
             return skipped("{}", mounted.error().message());
     }
     const Verdict verdict = body();
-    Status removed = bench.forget(probe.task.id);
-    if (probe.capabilities.must_create_network) {
+    Status removed = bench.forget(sample.task.id);
+    if (sample.capabilities.must_create_network) {
         DROVER_TRY(plugin, bench.plugin());
-        if (Status destroyed = plugin->destroy_network(probe.task.alloc_id, network); !destroyed)
+        if (Status destroyed = plugin->destroy_network(sample.task.alloc_id, network); !destroyed)
             removed = std::move(destroyed).context("DestroyNetwork");
     } else {
         ::umount2(network.path.c_str(), MNT_DETACH);

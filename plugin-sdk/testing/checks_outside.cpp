@@ -31,52 +31,52 @@ Status no_exit_during_outage(PluginProcess& plugin, const std::string& task_id) 
 Verdict check_recover_in_outage(Bench& bench) {
     if (Verdict can = outage_is_checkable(bench, Outage::Disconnect); can.outcome != Outcome::Pass)
         return can;
-    DROVER_TRY(const Probe probe, Probe::create(bench));
+    DROVER_TRY(const SampleTask sample, SampleTask::create(bench));
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    DROVER_TRY(const StartedTask started, plugin->start_task(probe.task).context("StartTask"));
-    Outage outage(bench, Outage::Disconnect, probe.task.id);
+    DROVER_TRY(const StartedTask started, plugin->start_task(sample.task).context("StartTask"));
+    Outage outage(bench, Outage::Disconnect, sample.task.id);
     DROVER_CHECK(outage.begin());
-    DROVER_CHECK(no_exit_during_outage(*plugin, probe.task.id));
+    DROVER_CHECK(no_exit_during_outage(*plugin, sample.task.id));
     DROVER_TRY(plugin, bench.relaunch_after_kill());
     const auto recover = [&] { return plugin->recover_task(started.handle); };
     DROVER_CHECK(ok_or_retryable(bench, "RecoverTask", recover()));
     DROVER_CHECK(outage.end());
     DROVER_CHECK(with_retries(bench, recover).context("RecoverTask after the outage"));
     DROVER_TRY(const TaskStatus status,
-               plugin->inspect_task(probe.task.id).context("InspectTask after the outage"));
-    DROVER_TRY(const int64_t copies, count_copies(bench, probe));
+               plugin->inspect_task(sample.task.id).context("InspectTask after the outage"));
+    DROVER_TRY(const int64_t copies, count_copies(bench, sample));
     if (status.state != TaskState::Running || copies != 1)
         return failed("after the outage: expected one running copy, found {}, reported as {}", copies,
                       status.state == TaskState::Running ? "running" : "not running");
-    return destroy_leaves_no_copy(bench, probe, "an outage");
+    return destroy_leaves_no_copy(bench, sample, "an outage");
 }
 
 Verdict check_destroy_in_outage(Bench& bench) {
     if (Verdict can = outage_is_checkable(bench, Outage::Disconnect); can.outcome != Outcome::Pass)
         return can;
-    DROVER_TRY(const Probe probe, Probe::create(bench));
+    DROVER_TRY(const SampleTask sample, SampleTask::create(bench));
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    DROVER_CHECK(plugin->start_task(probe.task).context("StartTask"));
-    Outage outage(bench, Outage::Disconnect, probe.task.id);
+    DROVER_CHECK(plugin->start_task(sample.task).context("StartTask"));
+    Outage outage(bench, Outage::Disconnect, sample.task.id);
     DROVER_CHECK(outage.begin());
-    const Status destroyed = plugin->destroy_task(probe.task.id, true);
+    const Status destroyed = plugin->destroy_task(sample.task.id, true);
     DROVER_CHECK(ok_or_retryable(bench, "DestroyTask", destroyed));
     DROVER_CHECK(outage.end());
     if (destroyed)
-        return expect_no_copy(bench, probe, "DestroyTask returned OK while the system was unreachable");
+        return expect_no_copy(bench, sample, "DestroyTask returned OK while the system was unreachable");
     DROVER_CHECK(bench.relaunch_after_kill());  // what is left to do must have been stored
-    return destroy_leaves_no_copy(bench, probe, "an outage, a crash");
+    return destroy_leaves_no_copy(bench, sample, "an outage, a crash");
 }
 
 // The system receives a submission, but its response never reaches the driver.
 template <bool Crash>
 Verdict check_lost_submission(Bench& bench) {
     if (Verdict can = outage_is_checkable(bench, Outage::Pause); can.outcome != Outcome::Pass) return can;
-    DROVER_TRY(const Probe probe, Probe::create(bench));
+    DROVER_TRY(const SampleTask sample, SampleTask::create(bench));
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    Outage pause(bench, Outage::Pause, probe.task.id);
+    Outage pause(bench, Outage::Pause, sample.task.id);
     DROVER_CHECK(pause.begin());
-    const auto start = plugin->begin_start(probe.task, bench.options().call_timeout_ns);
+    const auto start = plugin->begin_start(sample.task, bench.options().call_timeout_ns);
     if (Crash) {
         eventually([&] { return start->answered(); }, kHoldNs);
         bench.drop();
@@ -84,32 +84,32 @@ Verdict check_lost_submission(Bench& bench) {
     if (start->result()) return skipped("StartTask does not wait for a paused system");
     DROVER_CHECK(pause.end());
     // Lets the system process the submission, so that a driver is not blamed for the order of its requests.
-    eventually([&] { return count_copies(bench, probe).value_or(0) > 0; }, kHoldNs);
+    eventually([&] { return count_copies(bench, sample).value_or(0) > 0; }, kHoldNs);
     const std::string_view cause = Crash ? "a crash in StartTask" : "StartTask timed out";
     DROVER_TRY(plugin, bench.plugin());
     if (Outage::configured(bench, Outage::Disconnect).outcome == Outcome::Pass) {
-        Outage outage(bench, Outage::Disconnect, probe.task.id);
+        Outage outage(bench, Outage::Disconnect, sample.task.id);
         DROVER_CHECK(outage.begin());
-        const Status destroyed = plugin->destroy_task(probe.task.id, true);
+        const Status destroyed = plugin->destroy_task(sample.task.id, true);
         const bool final = destroyed || !is_retryable(bench, destroyed.error());
         DROVER_CHECK(outage.end());
         if (final)
             return expect_no_copy(
-                bench, probe, fmt::format("{} and DestroyTask gave no retryable error in an outage", cause));
+                bench, sample, fmt::format("{} and DestroyTask gave no retryable error in an outage", cause));
     }
-    return destroy_leaves_no_copy(bench, probe, cause);
+    return destroy_leaves_no_copy(bench, sample, cause);
 }
 
 Verdict check_stop_during_blocked_start(Bench& bench) {
     if (Verdict can = outage_is_checkable(bench, Outage::Pause); can.outcome != Outcome::Pass) return can;
-    DROVER_TRY(const Probe probe, Probe::create(bench));
+    DROVER_TRY(const SampleTask sample, SampleTask::create(bench));
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    Outage pause(bench, Outage::Pause, probe.task.id);
+    Outage pause(bench, Outage::Pause, sample.task.id);
     DROVER_CHECK(pause.begin());
-    const auto start = plugin->begin_start(probe.task);
+    const auto start = plugin->begin_start(sample.task);
     if (eventually([&] { return start->answered(); }, kHoldNs))
         return skipped("StartTask does not wait for a paused system");
-    const auto stop = plugin->begin_stop(probe.task.id, 0, "");
+    const auto stop = plugin->begin_stop(sample.task.id, 0, "");
     eventually([&] { return start->answered(); }, kHoldNs);
     DROVER_CHECK(pause.end());
     const bool started = start->result().has_value();
@@ -117,11 +117,11 @@ Verdict check_stop_during_blocked_start(Bench& bench) {
     if (!stopped && !answered(stopped.error()))
         return Error(stopped.error()).context("StopTask during StartTask");
     if (started) {
-        const auto wait = plugin->begin_wait(probe.task.id, kMinute);
+        const auto wait = plugin->begin_wait(sample.task.id, kMinute);
         if (!eventually([&] { return wait->answered(); }, 2 * kSecond))
             return failed("expected StartTask to fail or the task to end after StopTask, found it running");
     }
-    return destroy_leaves_no_copy(bench, probe, "a stop during StartTask");
+    return destroy_leaves_no_copy(bench, sample, "a stop during StartTask");
 }
 
 Verdict check_blocked_task(Bench& bench) {

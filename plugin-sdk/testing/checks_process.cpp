@@ -1,110 +1,113 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks that a task's process gets its environment, output streams, user and signals.
-#include <fcntl.h>
+// Checks that a task gets its environment, output streams and user, and that exec runs inside the task.
 #include <unistd.h>
 
-#include "base/files.h"
 #include "base/strings.h"
 #include "drover/process_task.h"
-#include "plugin-sdk/testing/probe.h"
+#include "plugin-sdk/testing/isolation_rules.h"
+#include "plugin-sdk/testing/probe_run.h"
 
 namespace drover::sdk::testing {
 namespace {
 
+constexpr char kPasswdFile[] = "/etc/passwd";
+
 Verdict check_environment(Bench& bench) {
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    probe.task.env["NOMAD_META_check"] = "two words, 'single' \"double\" $HOME a=b #c";
-    return probe.expect([&](const ProcessView& process) -> Verdict {
-        DROVER_TRY(const StringMap found, process.environment());
-        for (const auto& [name, value] : probe.task.env) {
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    sample.task.env["NOMAD_META_check"] = "two words, 'single' \"double\" $HOME a=b #c";
+    return judge_report(bench, sample, {}, [&](const ProbeReport& report) {
+        for (const auto& [name, value] : sample.task.env) {
             if (name == "PATH") continue;  // An image or a runtime may set its own.
-            const auto variable = found.find(name);
-            if (variable == found.end()) return failed("expected the variable {}, found it unset", name);
-            if (variable->second != value)
-                return failed("{}: expected {:?}, found {:?}", name, value, variable->second);
+            const auto found = report.value(probe::kVariable, name);
+            if (!found) return failed("expected the variable {}, found it unset", name);
+            if (*found != value) return failed("{}: expected {:?}, found {:?}", name, value, *found);
         }
-        return {};
+        return Verdict();
     });
 }
 
-// Writes to the process's own descriptor, so the line takes the same path as the task's output.
 template <int Descriptor>
 Verdict check_output_stream(Bench& bench) {
     constexpr bool kStdout = Descriptor == STDOUT_FILENO;
     const std::string_view stream = kStdout ? "stdout" : "stderr";
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    if (probe.capabilities.disable_log_collection) return skipped("disable_log_collection is declared");
-    const std::string line = fmt::format("drover-check {}", stream);
-    const auto arrives = [&](const ProcessView& process) -> Verdict {
-        const std::string path = process.path(fmt::format("fd/{}", Descriptor));
-        // O_RDWR avoids SIGPIPE if the driver has closed its end.
-        const UniqueFd output(::open(path.c_str(), O_RDWR | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
-        if (!output && errno == ENXIO)
-            return skipped("the task's {} is a socket, which cannot be reopened", stream);
-        if (!output) return Error::from_errno(path);
-        DROVER_CHECK(write_all(output.get(), line + "\n"));
-        const bool in_stdout = bench.printed(probe.task.id).find(line) != std::string::npos;
-        const bool in_stderr = bench.printed_to_stderr(probe.task.id).find(line) != std::string::npos;
-        if (kStdout ? in_stderr : in_stdout)
-            return failed("expected its {0} only in {0}_path, found it in the other FIFO", stream);
-        if (!in_stdout && !in_stderr) return failed("expected its {0} in {0}_path, found nothing", stream);
-        return {};
+    const std::string_view text = kStdout ? probe::kLinePrefix : trim(probe::kStderrLine);
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    if (sample.capabilities.disable_log_collection) return skipped("disable_log_collection is declared");
+    const auto in_stdout = [&] { return bench.printed(sample.task.id).find(text) != std::string::npos; };
+    const auto in_stderr = [&] {
+        return bench.printed_to_stderr(sample.task.id).find(text) != std::string::npos;
     };
-    return probe.expect(arrives, 5 * kSecond);
+    return judge_report(bench, sample, {}, [&](const ProbeReport& /*report*/) {
+        if (!eventually([&] { return in_stdout() || in_stderr(); }))
+            return failed("expected its {0} in {0}_path, found nothing", stream);
+        if (kStdout ? in_stderr() : in_stdout())
+            return failed("expected its {0} only in {0}_path, found it in the other FIFO", stream);
+        return Verdict();
+    });
 }
 
 // Drivers look a user up either on the host or in the task's image.
-Verdict runs_as(const ProcessView& process, const std::string& user) {
-    DROVER_TRY(const int64_t uid, process.uid());
-    DROVER_TRY(const int64_t gid, process.gid());
+Verdict runs_as(const ProbeReport& report, const std::string& user) {
+    DROVER_TRY(const Credentials found, Credentials::parse(report[probe::kStatus]));
+    const auto has_ids = [&](uint32_t uid, uint32_t gid) {
+        return found.uids == std::set{uid} && found.gids == std::set{gid};
+    };
     const auto on_host = find_user(user);
-    bool matches = on_host && on_host->uid == uid && on_host->gid == gid;
-    for (const std::string& line : split(process.read("/etc/passwd").value_or(""), '\n'))
+    bool matches = on_host && has_ids(on_host->uid, on_host->gid);
+    for (const std::string& line : split(report.value(probe::kRead, kPasswdFile).value_or(""), '\n'))
         if (const auto fields = split(line, ':'); fields.size() > 3 && fields[0] == user)
-            matches |= parse_int(fields[2]) == uid && parse_int(fields[3]) == gid;
-    if (!matches) return failed("expected user {} and its group, found UID {} and GID {}", user, uid, gid);
+            matches |= has_ids(static_cast<uint32_t>(parse_int(fields[2]).value_or(-1)),
+                               static_cast<uint32_t>(parse_int(fields[3]).value_or(-1)));
+    if (!matches) return failed("expected user {} and its group, found {}", user, describe_ids(found));
     return passed("{}", user);
 }
 
 Verdict check_user(Bench& bench) {
+    const ProbePlan plan = {{probe::kRead, kPasswdFile}};
     // Asking for the driver's default user would prove nothing.
     std::string user = "nobody";
-    DROVER_TRY(Probe unchanged, Probe::create(bench));
-    const Verdict started = unchanged.expect([&](const ProcessView& process) {
-        if (runs_as(process, user).outcome == Outcome::Pass) user = "daemon";
+    DROVER_TRY(SampleTask unchanged, SampleTask::create(bench));
+    const Verdict asked = judge_report(bench, unchanged, plan, [&](const ProbeReport& report) {
+        if (runs_as(report, user).outcome == Outcome::Pass) user = "daemon";
         return Verdict();
     });
-    if (started.outcome != Outcome::Pass) return started;
+    if (asked.outcome != Outcome::Pass) return asked;
     DROVER_CHECK(bench.forget(unchanged.task.id));
 
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    probe.task.user = user;
-    return probe.expect_unless_rejected([&](const ProcessView& process) { return runs_as(process, user); });
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    sample.task.user = user;
+    ProbeRun run(bench, sample, plan);
+    const Verdict started = run.start_unless_rejected();
+    return started.outcome == Outcome::Pass ? runs_as(run.task_report(), user) : started;
 }
 
 Verdict check_dynamic_user(Bench& bench) {
-    constexpr int64_t kUid = 89'999;
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    if (!probe.capabilities.dynamic_workload_users) return skipped("dynamic_workload_users is not declared");
-    probe.task.user = fmt::format("nomad-{}", kUid);
-    return probe.expect([&](const ProcessView& process) -> Verdict {
-        DROVER_TRY(const int64_t uid, process.uid());
-        return uid == kUid ? Verdict()
-                           : failed("user {}: expected UID {}, found {}", probe.task.user, kUid, uid);
+    constexpr uint32_t kUid = 89'999;
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    if (!sample.capabilities.dynamic_workload_users) return skipped("dynamic_workload_users is not declared");
+    sample.task.user = fmt::format("nomad-{}", kUid);
+    return judge_report(bench, sample, {}, [&](const ProbeReport& report) -> Verdict {
+        DROVER_TRY(const Credentials found, Credentials::parse(report[probe::kStatus]));
+        if (found.uids == std::set{kUid}) return {};
+        return failed("user {}: expected UID {}, found {}", sample.task.user, kUid, describe_ids(found));
     });
 }
 
-// Uses SIGKILL, the only signal with the same effect on every program.
-Verdict check_signal_delivery(Bench& bench) {
-    DROVER_TRY(Probe probe, Probe::create(bench));
-    if (!probe.capabilities.send_signals) return skipped("send_signals is not declared");
-    if (Verdict started = probe.start(); started.outcome != Outcome::Pass) return started;
-    DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    const std::vector<ProcessView> processes = probe.processes();
-    DROVER_CHECK(plugin->signal_task(probe.task.id, "SIGKILL").context("SignalTask SIGKILL"));
-    if (!eventually([&] { return !std::ranges::all_of(processes, Bench::lives, &ProcessView::pid); }))
-        return failed("expected SignalTask with SIGKILL to end the task, found it running");
-    return {};
+Verdict check_exec(Bench& bench) {
+    Verdict verdict;
+    // A task that is root would hide an exec that ignores the user. Not every driver can apply one.
+    for (const std::string& user : {std::string("nobody"), bench.config().running->user}) {
+        DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+        if (!sample.capabilities.exec) return skipped("exec is not declared");
+        sample.task.user = user;
+        ProbeRun run(bench, sample);
+        verdict = run.start();
+        if (run.was_refused()) continue;
+        if (verdict.outcome != Outcome::Pass) break;
+        DROVER_CHECK(run.observe_execs());
+        return execs_match_task(run.seen());
+    }
+    return verdict;
 }
 
 }  // namespace
@@ -121,7 +124,8 @@ const std::vector<Check>& process_checks() {
          check_output_stream<STDERR_FILENO>},
         {"runtime/user", "The task runs as the given user", Driver, Tasks, check_user},
         {"runtime/dynamic-user", "The user nomad-N has the UID N", Driver, Tasks, check_dynamic_user},
-        {"runtime/signals", "SignalTask reaches the task", Driver, Tasks, check_signal_delivery},
+        {"runtime/exec", "Every kind of exec has the task's user, root directory and network", Driver, Tasks,
+         check_exec},
     };
     return table;
 }

@@ -16,13 +16,6 @@ constexpr int kLeakTasksMin = 40;
 constexpr int64_t kSettleNs = 10 * kSecond;
 constexpr int64_t kThreadsSpare = 4, kFdsSpare = 4, kBytesSpare = 4 << 20;
 
-// What an agent that was restarted gives back: the config block is not stored.
-TaskHandle stored(const StartedTask& started) {
-    TaskHandle handle = started.handle;
-    handle.config.msgpack_driver_config.clear();
-    return handle;
-}
-
 Verdict same_task(Bench& bench) {
     DROVER_TRY(StartedTask started, bench.start(*bench.config().running));
     const std::string& id = started.handle.config.id;

@@ -13,19 +13,19 @@ constexpr char kHarmlessSignal[] = "SIGCONT";
 
 // Kills the plugin as soon as the task exists, and discards any handle.
 Verdict crash_during_start(Bench& bench, bool start_again) {
-    DROVER_TRY(const Probe probe, Probe::create(bench));
+    DROVER_TRY(const SampleTask sample, SampleTask::create(bench));
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    const auto start = plugin->begin_start(probe.task);
-    eventually([&] { return start->answered() || count_copies(bench, probe).value_or(0) > 0; }, kMinute);
+    const auto start = plugin->begin_start(sample.task);
+    eventually([&] { return start->answered() || count_copies(bench, sample).value_or(0) > 0; }, kMinute);
     if (start->answered()) DROVER_CHECK(start->result().context("StartTask"));
     DROVER_TRY(plugin, bench.relaunch_after_kill());
     // Either call may fail, as long as DestroyTask then finds what is left.
     if (start_again)
-        (void)plugin->start_task(probe.task);
+        (void)plugin->start_task(sample.task);
     else
-        (void)with_retries(bench, [&] { return plugin->recover_task(handle_with_id_only(probe.task)); });
+        (void)with_retries(bench, [&] { return plugin->recover_task(handle_with_id_only(sample.task)); });
     return destroy_leaves_no_copy(
-        bench, probe,
+        bench, sample,
         start_again ? "a crash in StartTask, a second StartTask" : "a crash in StartTask, RecoverTask");
 }
 
@@ -44,18 +44,18 @@ Verdict check_crash_during_start(Bench& bench) {
 
 Verdict check_stop_during_start(Bench& bench) {
     if (Verdict visible = copies_are_visible(bench); visible.outcome != Outcome::Pass) return visible;
-    DROVER_TRY(const Probe probe, Probe::create(bench));
+    DROVER_TRY(const SampleTask sample, SampleTask::create(bench));
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    const auto start = plugin->begin_start(probe.task);
-    eventually([&] { return start->answered() || count_copies(bench, probe).value_or(0) > 0; },
+    const auto start = plugin->begin_start(sample.task);
+    eventually([&] { return start->answered() || count_copies(bench, sample).value_or(0) > 0; },
                10 * kMillisecond);
-    const Status stopped = plugin->stop_task(probe.task.id, 0, "");
+    const Status stopped = plugin->stop_task(sample.task.id, 0, "");
     if (!stopped && !answered(stopped.error()))
         return Error(stopped.error()).context("StopTask during StartTask");
     const auto started = start->result();
     if (!started && !answered(started.error()) && !plugin->info())
         return Error(started.error()).context("StartTask during StopTask");
-    return destroy_leaves_no_copy(bench, probe, "a stop during StartTask");
+    return destroy_leaves_no_copy(bench, sample, "a stop during StartTask");
 }
 
 Verdict check_kill_at_timeout(Bench& bench) {

@@ -79,11 +79,11 @@ TaskHandle handle_with_id_only(const TaskConfig& task) {
     return handle;
 }
 
-Result<int64_t> count_copies(Bench& bench, const Probe& probe) {
+Result<int64_t> count_copies(Bench& bench, const SampleTask& sample) {
     const std::string& command = bench.config().outside.count;
-    if (command.empty()) return probe.processes().empty() ? 0 : 1;
+    if (command.empty()) return sample.processes().empty() ? 0 : 1;
     DROVER_TRY(const auto output,
-               run_outside_command(bench, command, probe.task.id).context("outside.count"));
+               run_outside_command(bench, command, sample.task.id).context("outside.count"));
     // The exit code is ignored, because `grep -c` fails when it prints 0.
     if (const auto count = parse_int(trim(output.stdout_bytes)); count && *count >= 0) return *count;
     return make_error(Code::Internal, "outside.count: expected a number on stdout, found {:?}; stderr: {:?}",
@@ -91,16 +91,16 @@ Result<int64_t> count_copies(Bench& bench, const Probe& probe) {
 }
 
 Verdict copies_are_visible(Bench& bench) {
-    std::optional<Verdict>& known = bench.copies_visible();
+    std::optional<Verdict>& known = bench.findings().copies_visible;
     if (known) return *known;
-    DROVER_TRY(const Probe probe, Probe::create(bench));
+    DROVER_TRY(const SampleTask sample, SampleTask::create(bench));
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    DROVER_CHECK(plugin->start_task(probe.task).context("StartTask"));
+    DROVER_CHECK(plugin->start_task(sample.task).context("StartTask"));
     const bool has_command = !bench.config().outside.count.empty();
     Result<int64_t> copies = 0;
-    eventually([&] { return (copies = count_copies(bench, probe)).value_or(1) > 0; },
+    eventually([&] { return (copies = count_copies(bench, sample)).value_or(1) > 0; },
                has_command ? 5 * kSecond : kSecond);
-    DROVER_CHECK(bench.forget(probe.task.id));
+    DROVER_CHECK(bench.forget(sample.task.id));
     if (copies && *copies == 1) return *(known = Verdict());
     if (!has_command)
         return *(known = skipped("the task has no process on this machine: set count in the outside block"));
@@ -109,23 +109,23 @@ Verdict copies_are_visible(Bench& bench) {
                   : copies.error();
 }
 
-Verdict expect_no_copy(Bench& bench, const Probe& probe, std::string_view after) {
+Verdict expect_no_copy(Bench& bench, const SampleTask& sample, std::string_view after) {
     Result<int64_t> copies = 0;
-    if (eventually([&] { return (copies = count_copies(bench, probe)).value_or(1) == 0; }, 2 * kSecond))
+    if (eventually([&] { return (copies = count_copies(bench, sample)).value_or(1) == 0; }, 2 * kSecond))
         return {};
     DROVER_CHECK(copies);
     // Other checks would report these as leaked.
-    for (const ProcessView& process : probe.processes()) ::kill(process.pid, SIGKILL);
-    return failed("expected no copy of task {} after {}, found {}", probe.task.id, after, *copies);
+    for (const pid_t pid : sample.processes()) ::kill(pid, SIGKILL);
+    return failed("expected no copy of task {} after {}, found {}", sample.task.id, after, *copies);
 }
 
-Verdict destroy_leaves_no_copy(Bench& bench, const Probe& probe, std::string_view after) {
+Verdict destroy_leaves_no_copy(Bench& bench, const SampleTask& sample, std::string_view after) {
     DROVER_TRY(PluginProcess * plugin, bench.running());
-    const Status destroyed = with_retries(bench, [&] { return plugin->destroy_task(probe.task.id, true); });
+    const Status destroyed = with_retries(bench, [&] { return plugin->destroy_task(sample.task.id, true); });
     if (!destroyed && (destroyed.error().retry() == Retry::Yes || !answered(destroyed.error())))
         return failed("DestroyTask after {} keeps failing: {}", after, destroyed.error().message());
     // Nomad's drivers return an error for an unknown task, so only the count decides.
-    return expect_no_copy(bench, probe,
+    return expect_no_copy(bench, sample,
                           fmt::format("{} and DestroyTask{}", after,
                                       destroyed ? "" : " (" + destroyed.error().message() + ")"));
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Controls the system in which a plugin's tasks run, and counts a task's copies there. Private to the suite.
 #pragma once
-#include "plugin-sdk/testing/probe.h"
+#include "plugin-sdk/testing/sample_task.h"
 
 namespace drover::sdk::testing {
 
@@ -44,12 +44,12 @@ Status with_retries(Bench& bench, const std::function<Status()>& call);
 TaskHandle handle_with_id_only(const TaskConfig& task);
 
 // Uses the command `count`. Without one, returns 1 if the task has a process on this machine.
-Result<int64_t> count_copies(Bench& bench, const Probe& probe);
+Result<int64_t> count_copies(Bench& bench, const SampleTask& sample);
 // Skips the check if count_copies() cannot see a running task.
 Verdict copies_are_visible(Bench& bench);
 // Fails if the task has a copy left. `after` names what should have removed it.
-Verdict expect_no_copy(Bench& bench, const Probe& probe, std::string_view after);
+Verdict expect_no_copy(Bench& bench, const SampleTask& sample, std::string_view after);
 // Destroys the task as an agent would, and then calls expect_no_copy(). `after` names what came before.
-Verdict destroy_leaves_no_copy(Bench& bench, const Probe& probe, std::string_view after);
+Verdict destroy_leaves_no_copy(Bench& bench, const SampleTask& sample, std::string_view after);
 
 }  // namespace drover::sdk::testing

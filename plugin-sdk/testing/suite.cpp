@@ -19,9 +19,9 @@ constexpr int kLaunchFailuresMax = 3;  // of one after the other: then the rest 
 std::vector<Check> all_checks() {
     std::vector<Check> out;
     for (const auto* table :
-         {&launch_checks(), &driver_checks(), &task_checks(), &process_checks(), &filesystem_checks(),
-          &network_checks(), &cgroup_checks(), &isolation_checks(), &safety_checks(), &outside_checks(),
-          &recovery_checks(), &device_checks(), &claim_checks()})
+         {&launch_checks(), &driver_checks(), &task_checks(), &process_checks(), &signal_checks(),
+          &filesystem_checks(), &network_checks(), &cgroup_checks(), &isolation_checks(), &safety_checks(),
+          &outside_checks(), &recovery_checks(), &device_checks(), &claim_checks()})
         out.insert(out.end(), table->begin(), table->end());
     return out;
 }
@@ -229,6 +229,7 @@ Result<SuiteReport> run_suite(const SuiteOptions& given) {
         runner.run(check);
         if (check.name.starts_with("runtime/")) report.not_tested = untested_driver_features();
     }
+    report.not_tested.merge(bench->findings().not_tested);
     return report;
 }
 

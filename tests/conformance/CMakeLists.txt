@@ -28,8 +28,8 @@ drover_use_pch(example_plugins_test STD PRIVATE)
 drover_test(NAME plugin_suite SLOW LABEL e2e SRCS suite_test.cpp test_host_test.cpp DEPS sdk_testing TIMEOUT 1200)
 add_dependencies(plugin_suite_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock
   drover-driver-faulty drover-driver-faulty-remote drover-device-faulty)
-drover_plugin(NAME drover-driver-faulty ROOM drivers SRCS faulty_driver.cpp invalid_text.cpp DEPS base cgroup plugin-sdk
-  LIBS drover_drivers_bundle TEST_ONLY)
+drover_plugin(NAME drover-driver-faulty ROOM drivers SRCS careless_exec.cpp faulty_driver.cpp invalid_text.cpp
+  DEPS base cgroup plugin-sdk LIBS drover_drivers_bundle TEST_ONLY)
 drover_plugin(NAME drover-driver-faulty-remote ROOM drivers SRCS faulty_remote_driver.cpp invalid_text.cpp
   DEPS base plugin-sdk TEST_ONLY)
 drover_plugin(NAME drover-device-faulty ROOM devices SRCS faulty_device.cpp invalid_text.cpp DEPS base plugin-sdk TEST_ONLY)

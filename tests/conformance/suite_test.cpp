@@ -275,9 +275,20 @@ const RuntimeCase kProcessCases[] = {
     {"runtime/user", "exits_as_user", "the task exited"},
     {"runtime/dynamic-user", "drops_user", "expected UID 89999"},
     {"runtime/dynamic-user", "none", "", Outcome::Pass},
-    {"runtime/signals", "drops_signals", "found it running"},
-    {"runtime/fs-isolation", "exposes_host", "sees the host's"},
-    {"runtime/directories", "replaces_directories", "NOMAD_SECRETS_DIR"},
+    {"runtime/exec", "exec_on_host", "ExecTask: expected the task's UID 65534"},
+    {"runtime/exec", "exec_on_host_as_user", "root directory, found the host's"},
+    {"runtime/exec", "exec_fails", "ExecTask cannot run the probe"},
+    {"runtime/signals", "drops_signals", "expected SIGHUP to arrive"},
+    {"runtime/signals", "dies_of_signals", "handle SIGHUP and keep running"},
+    {"runtime/signals", "drops_signals_after_recovery", "after RecoverTask: expected SIGTERM"},
+    {"runtime/signals", "drops_sigkill", "found it running"},
+    {"runtime/stop-signal", "ignores_kill_signal", "expected SIGUSR2 to arrive"},
+    {"runtime/stop-signal", "kills_at_once", "found that it ended"},
+    {"runtime/grace-period", "has_own_grace_period", "found it ended after"},
+    {"runtime/grace-period", "waits_without_signal", "expected a default one"},
+    {"runtime/fs-isolation", "exposes_data_dir", "sees the host's"},
+    {"runtime/directories", "replaces_directories", "NOMAD_TASK_DIR"},
+    {"runtime/directories", "replaces_secrets", "NOMAD_SECRETS_DIR"},
     {"runtime/mount-writable", "drops_mounts", "found no volume"},
     {"runtime/mount-writable", "inverts_read_only", "expected a writable volume"},
     {"runtime/mount-read-only", "drops_mounts", "found no volume"},
@@ -290,7 +301,30 @@ const RuntimeCase kProcessCases[] = {
     {"runtime/cores", "drops_limits", "does not apply cpuset_cpus"},
     {"isolation/privileges", "adds_system_group", "at baseline"},
     {"isolation/root-user", "ignores_level", "found UID 0"},
+    {"isolation/privileges", "exec_as_root", "ExecTask: expected no system user"},
+    {"isolation/root-user", "allows_system_users", "with the user daemon"},
+    {"isolation/exec", "exec_on_host", "found UID 0"},
+    {"isolation/exec", "terminal_as_root", "with a terminal: expected the task's UID"},
+    {"isolation/exec", "exec_as_root_after_recovery", "ExecTask after RecoverTask"},
+    {"isolation/exec", "exec_can_gain_privileges", "no_new_privs"},
+    {"isolation/exec", "exec_in_host_network", "network namespace"},
+    {"isolation/exec", "exec_outside_cgroup", "cgroups that limit the task"},
+    {"isolation/environment", "gives_launcher_environment", "on the host obeyed"},
+    {"isolation/environment", "exec_keeps_environment", "(nsenter), which is root"},
+    {"isolation/environment", "exec_sets_environment_as_root", "in the task's root directory obeyed"},
+    {"isolation/environment", "passes_plugin_environment", "found the plugin's too"},
+    {"isolation/commands", "runtime_takes_options", "the task: expected the command --version to fail"},
+    {"isolation/commands", "exec_takes_options", "ExecTask: expected the command --version to fail"},
+    {"isolation/commands", "exec_through_shell", "found it split"},
+    {"isolation/paths", "inverts_read_only", "read-only volume"},
     {"isolation/paths", "exposes_data_dir", "host-file readable"},
+    {"isolation/paths", "exposes_shared_memory", "readable as /shm/"},
+    {"isolation/paths", "exec_in_host_directory", "readable as ../"},
+    {"isolation/neighbors", "shares_directory", "found its /srv/"},
+    {"isolation/neighbors", "exposes_data_dir", "/secrets/"},
+    {"isolation/processes", "shares_host_pids", "pid namespace"},
+    {"isolation/processes", "shares_host_ipc", "ipc namespace"},
+    {"isolation/kernel", "exposes_sysfs_to_root", "drivers_probe writable"},
     {"isolation/devices", "adds_device", "can open /dev/kmsg"},
     {"isolation/resources", "drops_limits", "expected a memory limit"},
     {"isolation/network", "drops_network", "expected the given network"},
@@ -318,6 +352,15 @@ const RuntimeCase kCgroupCases[] = {
     {"leaks/cgroups", "unrelated_cgroup", "", Outcome::Pass},
 };
 
+SuiteOptions faulty_driver_options(const std::string& check, Value::Map plugin_config) {
+    SuiteOptions options;
+    options.binary = built("test-plugins/drover-driver-faulty");
+    options.run = check;
+    options.config = *sdk::testing::bundled_config("exec");
+    options.config.plugin = sdk::testing::plain_config(std::move(plugin_config));
+    return options;
+}
+
 class FaultyDriver : public ::testing::TestWithParam<RuntimeCase> {};
 
 TEST_P(FaultyDriver, GetsTheExpectedResult) {
@@ -325,12 +368,9 @@ TEST_P(FaultyDriver, GetsTheExpectedResult) {
     const RuntimeCase& given = GetParam();
     auto extra = cgroup::Cgroup::open("drover-test-" + short_id(new_uuid()));
     ASSERT_TRUE(extra);
-    SuiteOptions options;
-    options.binary = built("test-plugins/drover-driver-faulty");
-    options.run = given.check;
+    SuiteOptions options =
+        faulty_driver_options(given.check, {{"fault", given.fault}, {"cgroup", extra->path()}});
     if (given.fault == "one_lock") options.call_timeout_ns = kNeverAnswers;
-    options.config = *sdk::testing::bundled_config("exec");
-    options.config.plugin = sdk::testing::plain_config({{"fault", given.fault}, {"cgroup", extra->path()}});
     const auto report = sdk::testing::run_suite(options);
     if (given.fault == "unrelated_cgroup") {
         EXPECT_TRUE(extra->exists());
@@ -355,6 +395,48 @@ INSTANTIATE_TEST_SUITE_P(Processes, FaultyDriver, ::testing::ValuesIn(kProcessCa
                          ::testing::PrintToStringParamName());
 INSTANTIATE_TEST_SUITE_P(Cgroups, FaultyDriver, ::testing::ValuesIn(kCgroupCases),
                          ::testing::PrintToStringParamName());
+
+// --- running tasks that do not run the probe
+
+SuiteReport check_running_task(const std::string& check, const std::string& fault, const std::string& command,
+                               Value::List args) {
+    SuiteOptions options = faulty_driver_options(check, {{"fault", fault}});
+    options.config.running->config =
+        sdk::testing::plain_config({{"command", command}, {"args", std::move(args)}});
+    return sdk::testing::run_suite(options).value();
+}
+
+TEST(WithoutProbe, TheReportSaysWhatIsNotProven) {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+    const SuiteReport report = check_running_task("isolation/p", "none", "/bin/tail", {"-f", "/dev/null"});
+    EXPECT_EQ(find(report, "isolation/privileges")->outcome, Outcome::Pass) << lines_of(report);
+    EXPECT_EQ(find(report, "isolation/paths")->outcome, Outcome::Skip) << lines_of(report);
+    EXPECT_TRUE(find(report, "isolation/paths")->detail.starts_with("not proven")) << lines_of(report);
+    EXPECT_TRUE(std::ranges::any_of(report.not_tested, [](const auto& entry) {
+        return entry.second.find("takes the place of sleep") != std::string::npos;
+    }));
+}
+
+TEST(WithoutProbe, ACarelessExecStillFails) {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+    const SuiteReport report =
+        check_running_task("isolation/exec", "exec_on_host", "/bin/tail", {"-f", "/dev/null"});
+    EXPECT_NE(report.results.at(0).detail.find("found UID 0"), std::string::npos) << lines_of(report);
+}
+
+TEST(WithoutProbe, ATaskThatRefusesTheProbeIsNoFailure) {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+    const SuiteReport report = check_running_task("runtime/directories", "none", "/bin/sh",
+                                                  {"-c", "test $0 = slee'p' && exec $0 3600", "sleep"});
+    EXPECT_EQ(report.results.at(0).outcome, Outcome::Skip) << lines_of(report);
+}
+
+TEST(WithoutProbe, SignalsToAShellAreNoFailure) {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+    const SuiteReport report =
+        check_running_task("runtime/signals", "none", "/bin/sh", {"-c", "sleep 3600; exit 1"});
+    EXPECT_EQ(report.results.at(0).outcome, Outcome::Skip) << lines_of(report);
+}
 
 // --- plugins whose outside system is a directory: faulty_remote_driver.cpp and faulty_device.cpp
 

@@ -17,6 +17,24 @@ std::string plugin_file(const std::string& name) {
     return std::string(build ? build : "build/release") + "/lib/drover/" + name;
 }
 
+// [sample]
+// Returns the exit code of a task whose plugin is killed and launched again.
+drover::Result<int> exit_code_after_crash(const std::string& plugin) {
+    DROVER_TRY(const auto host, TestHost::launch(plugin, {{"enabled", true}}));
+    DROVER_TRY(const auto task, host->make_task({{"command", "/bin/false"}}));
+    DROVER_TRY(const auto started, host->start_task(task));
+    DROVER_CHECK(host->relaunch());
+    DROVER_CHECK(host->recover_task(started.handle));
+    DROVER_TRY(const auto exit, host->wait_task(task.id));
+    return exit.exit_code;
+}
+// [/sample]
+
+TEST(TestHost, TheManualsSampleWorks) {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+    EXPECT_EQ(exit_code_after_crash(plugin_file("plugins/drover-driver-raw_exec")).value(), 1);
+}
+
 TEST(TestHost, RecoversATaskAfterAKill) {
     if (::geteuid() != 0) GTEST_SKIP() << "needs root";
     const auto host =

@@ -64,7 +64,7 @@ class PluginCheck(PluginTest):
     def test_passes(self) -> None:
         results = self.check(PLUGIN)
         for name in ("recover/exit-code", "task/exec-streaming", "runtime/fs-isolation", "runtime/memory-limit",
-                     "isolation/privileges"):
+                     "runtime/environment", "runtime/signals", "isolation/privileges", "isolation/exec"):
             self.assertEqual(results[name], "pass", name)
 
 

@@ -22,18 +22,24 @@ from image_builder import busybox_image  # noqa: E402
 from image_registry import ImageRegistry  # noqa: E402
 from require import require  # noqa: E402
 
-# The runtime checks that each driver skips, because it does not declare the capability.
+# The runtime checks that each driver skips, because it does not declare the capability or cannot run the probe.
 WITHOUT_ISOLATION = {"fs-isolation", "mount-writable", "mount-read-only", "devices", "dns"}
+WITHOUT_PROBE = WITHOUT_ISOLATION | {"environment", "stdout", "stderr", "user", "directories", "signals", "stop-signal",
+                                     "grace-period"}
 SKIPPED = {"docker": {"dynamic-user"},
            "exec": {"dynamic-user", "create-network"},
-           "java": {"dynamic-user", "create-network"},
+           "java": {"dynamic-user", "create-network"} | WITHOUT_PROBE,
            "oci": {"dynamic-user", "create-network"},
-           "qemu": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION,
+           "qemu": {"dynamic-user", "create-network", "exec"} | WITHOUT_PROBE,
            "raw_exec": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION}
-# The isolation checks that each driver skips: of a level that it does not declare, or about a guest.
+# The isolation checks that each driver skips: of a level that it does not declare, or that need the probe.
+ASK_THE_TASK = {"paths", "neighbors", "devices", "kernel", "writes"}
+ASK_EXEC = {"exec", "commands"}
 NOT_ISOLATED = {"docker": {"network", "writes"},
-                "qemu": {"writes"},
-                "raw_exec": {"privileges", "root-user", "paths", "devices", "resources", "network", "writes"}}
+                "java": ASK_THE_TASK,
+                "qemu": ASK_THE_TASK | ASK_EXEC | {"processes"},
+                "raw_exec": ASK_THE_TASK | ASK_EXEC | {"privileges", "root-user", "environment", "processes",
+                                                       "resources", "network"}}
 
 
 class BundledDrivers(unittest.TestCase):

@@ -175,20 +175,20 @@ std::vector<Command> plugin_check_commands() {
         {.name = "plugin check",
          .synopsis = "Runs the conformance tests against a plugin",
          .usage = "[options] <binary>",
-         .description = "Starts a driver or device plugin as an agent would, and tests its handshake, "
-                        "schemas, configuration errors, fingerprint, task lifecycle, recovery after kill -9 "
-                        "and outages, "
-                        "and leaks over up to 200 tasks. As root, it also tests that tasks get their "
-                        "environment, user, limits, mounts, devices, network and output streams. Prints one "
-                        "line per check, with the reason if it was skipped, and exits with 1 if any "
-                        "fails. No agent is needed, and the plugin's tasks are cleaned up.",
+         .description =
+             "Starts a driver or device plugin as an agent would, and tests its handshake, schemas, "
+             "configuration errors, fingerprint, task lifecycle, recovery after kill -9 and outages, and "
+             "leaks over up to 200 tasks. As root, it also runs a probe as the task and through exec, and "
+             "tests their environment, user, limits, mounts, devices, network, output streams, signals and "
+             "isolation. Prints one line per check, with the reason if it was skipped, and exits with 1 if "
+             "any fails. No agent is needed, and the plugin's tasks are cleaned up.",
          .general = General::None,
          .flags = {{"config", kText,
                     "An HCL file with the test settings. Its plugin block configures the plugin. The blocks "
                     "task \"running\" and task \"ending\" hold the config of a long-running task and of one "
-                    "that exits (with exit_code, stdout and user). The exec block names a command to run in "
-                    "the running task. The outside block has commands that make the plugin's external system "
-                    "fail. A skip block disables a check. "
+                    "that exits (with exit_code, stdout and user). The running task should run sleep, which "
+                    "the probe replaces. The exec block names a command to run in it. The outside block has "
+                    "commands that make the plugin's external system fail. A skip block disables a check. "
                     "The bundled raw_exec, exec and java drivers need no file."},
                    {"run", kText, "Run only the checks whose name contains this string."},
                    {"verbose", kBool, "Print the plugin's stderr after each check, not only if it dies."},
