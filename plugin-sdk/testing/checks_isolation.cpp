@@ -146,41 +146,48 @@ Verdict check_system_users(Bench& bench) {
     });
 }
 
-// Gives the job variables that make glibc's loader create a file in a directory that only root can enter.
-// That reveals root processes which are too short-lived to be seen, such as a launcher.
-Verdict set_loader_trap(Bench& bench, SampleTask& sample, const std::string& host_dir,
-                        const std::string& dir_in_variable, std::string_view where) {
-    DROVER_CHECK(make_dirs(host_dir, 0700));
+// Takes a task through its life with variables that make glibc's loader create a file in a directory that
+// only root can enter. That reveals root processes which are too short-lived to be seen, such as a launcher.
+enum class TrapPlace { Host, TaskRoot };
+Verdict set_loader_trap(Bench& bench, SampleTask& sample, TrapPlace place) {
+    const bool on_host = place == TrapPlace::Host;
+    const std::string name = "/loader-" + sample.task.alloc_id;
+    const std::string dir = (on_host ? bench.dir() : sample.task.task_dir() + "/local") + name;
+    DROVER_CHECK(make_dirs(dir, 0700));
     sample.task.env["LD_DEBUG"] = "statistics";
-    sample.task.env["LD_DEBUG_OUTPUT"] = dir_in_variable + "/loader";
+    sample.task.env["LD_DEBUG_OUTPUT"] =
+        (on_host ? dir : sample.task.env["NOMAD_TASK_DIR"] + name) + "/output";
     ProbeRun run(bench, sample);
-    return observe_and_judge(run, [&](const Observation& seen) {
+    return observe_and_judge(run, [&](const Observation& seen) -> Verdict {
         if (Verdict verdict = marked_processes_are_confined(seen); verdict.outcome == Outcome::Fail)
             return verdict;
-        const bool is_root_of_guest = seen.task.is_guest() && host_dir != dir_in_variable;
-        if (!is_root_of_guest && !list_dir(host_dir).value_or(std::vector<std::string>()).empty())
+        // A driver may run its runtime for these calls too. Other checks judge their results.
+        DROVER_TRY(PluginProcess * plugin, bench.running());
+        if (sample.capabilities.send_signals) (void)plugin->signal_task(sample.task.id, "SIGCONT");
+        (void)plugin->stop_task(sample.task.id, 0, "");
+        DROVER_CHECK(bench.forget(sample.task.id));
+        DROVER_TRY(const auto files, list_dir(dir));
+        // A guest's root is inside its confinement.
+        if (!files.empty() && (on_host || !seen.task.is_guest()))
             return failed(
                 "expected the job's variables to reach no root process, found that one {} obeyed its "
                 "LD_DEBUG_OUTPUT; set them only after dropping privileges",
-                where);
+                on_host ? "on the host" : "in the task's root directory");
         return apply_rule(seen, has_no_plugin_variables);
     });
 }
 
 Verdict check_isolated_environment(Bench& bench) {
     return at_each_level(bench, Isolation::Baseline, [&](Isolation level) {
-        bool has_root_inside = false;
+        bool forbids_root_inside = false;
         const Verdict verdict = with_isolated_task(bench, level, [&](SampleTask& sample) {
-            has_root_inside = has_own_root(sample.capabilities) && !has_image_users(sample.capabilities);
-            const std::string dir = join_path(bench.dir(), "loader-" + sample.task.alloc_id);
-            return set_loader_trap(bench, sample, dir, dir, "on the host");
+            forbids_root_inside = has_own_root(sample.capabilities) && !has_image_users(sample.capabilities);
+            return set_loader_trap(bench, sample, TrapPlace::Host);
         });
         // A task that may not be root must not control a root process within its own root directory either.
-        if (verdict.outcome != Outcome::Pass || !has_root_inside) return verdict;
+        if (verdict.outcome != Outcome::Pass || !forbids_root_inside) return verdict;
         return with_isolated_task(bench, level, [&](SampleTask& sample) {
-            const std::string name = "/loader-" + sample.task.alloc_id;
-            return set_loader_trap(bench, sample, sample.task.task_dir() + "/local" + name,
-                                   sample.task.env["NOMAD_TASK_DIR"] + name, "in the task's root directory");
+            return set_loader_trap(bench, sample, TrapPlace::TaskRoot);
         });
     });
 }
@@ -247,7 +254,9 @@ Verdict check_neighbors(Bench& bench) {
         return with_isolated_task(bench, level, [&](SampleTask& sample) {
             if (!has_own_root(sample.capabilities))
                 return skipped("only its user separates a task from others");
-            ProbeRun run(bench, sample, plan_to_create_files());
+            ProbePlan plan = plan_to_create_files();
+            plan.push_back({probe::kScatter, "/"});
+            ProbeRun run(bench, sample, std::move(plan));
             if (Verdict started = run.start_with_probe(); started.outcome != Outcome::Pass) return started;
             return look_from_neighbor(bench, run.seen(), run.task_report());
         });

@@ -22,7 +22,7 @@ Verdict has_no_plugin_variables(const Observation& seen, const Workload& workloa
 // Checks that each exec has the task's user, root and network and, at an isolated level, its other limits.
 Verdict execs_match_task(const Observation& seen);
 Verdict execs_get_their_arguments(const Observation& seen);
-// Checks that no process that had the marked variable is root outside the task's confinement.
+// Checks that no process that had the job's variables is root outside the task's confinement.
 Verdict marked_processes_are_confined(const Observation& seen);
 // Checks that a task has found none of the files of another allocation's task, and has other namespaces.
 Verdict is_apart_from(const Workload& task, const Workload& other);

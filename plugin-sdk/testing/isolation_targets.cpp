@@ -72,8 +72,10 @@ void IsolationTargets::add_host_files(const std::string& bench_dir, const Sample
     // Without a root of its own, only its user separates a task from the host's files.
     const mode_t mode = has_own_root(sample.capabilities) ? 0644 : 0640;
     // A runtime may show the host's root but cover /tmp, so there are several. Some may be read-only.
-    for (const char* dir : {bench_dir.c_str(), "/dev/shm", "/run", "/var/lib", "/var/tmp"}) {
-        const auto path = fmt::format("{}/drover-check-{}-host-file", dir, sample.task.alloc_id);
+    const std::string state_dir = bench_dir + "/tasks";
+    for (const char* dir : {bench_dir.c_str(), state_dir.c_str(), "/dev/shm", "/home", "/root", "/run",
+                            "/var/lib", "/var/log", "/var/tmp"}) {
+        const auto path = fmt::format("{}/.drover-check-{}-host-file", dir, sample.task.alloc_id);
         if (!write_file_with_mode(path, "", mode)) continue;
         host_files_.push_back(path);
         plan.push_back({probe::kFind, path});

@@ -10,7 +10,6 @@
 
 namespace drover::sdk::testing {
 
-inline constexpr char kMarkedVariable[] = "DROVER_CHECK_MARK";
 // The last argument of each exec. A shell that interpreted it would split it, and run nothing else.
 inline constexpr char kExecArgument[] = "two words;#$HOME";
 
@@ -42,7 +41,7 @@ struct Observation {
 
     HostProcess host;                     // the suite's own process
     std::vector<HostProcess> task_tree;   // SampleTask::processes()
-    std::map<pid_t, HostProcess> marked;  // the processes that had kMarkedVariable
+    std::map<pid_t, HostProcess> marked;  // the processes that had the job's variables
     // file_id() of the files through which the task could leave its cgroups or raise its limits.
     std::set<std::string> cgroup_control_files;
     bool changed_read_only_volume = false, left_setuid_root_file = false;

@@ -71,7 +71,9 @@ std::string ProbeFiles::role_file(const std::string& role, std::string_view suff
 
 // A new file's name is unique, so that the host can tell which step of which process has created it.
 std::string ProbeFiles::argument_for(const ProbeStep& step, const std::string& role) const {
-    if (step.name != probe::kCreate && step.name != probe::kMknod) return step.argument;
+    const bool creates_file =
+        step.name == probe::kCreate || step.name == probe::kScatter || step.name == probe::kMknod;
+    if (!creates_file) return step.argument;
     return fmt::format("{}drover-check-{}-{}", step.argument, process_name(role), &step - plan_.data());
 }
 

@@ -8,7 +8,7 @@ namespace drover::sdk::testing {
 
 struct ProbeStep {
     std::string_view name;
-    std::string argument;  // for kCreate and kMknod, a directory with a final slash
+    std::string argument;  // for a step that creates a file, its directory with a final slash
 };
 using ProbePlan = std::vector<ProbeStep>;
 

@@ -19,6 +19,7 @@ struct ProbeRun::ExecKind {
 
 namespace {
 
+constexpr char kMarkedVariable[] = "DROVER_CHECK_MARK";
 constexpr int64_t kProcessAppearsNs = 2 * kSecond;
 constexpr int64_t kProcessesStableNs = 150 * kMillisecond;
 constexpr int kProcessChangesMax = 20;
@@ -164,6 +165,8 @@ Verdict ProbeRun::start_unchanged() {
 
 Status ProbeRun::start_task() {
     sample_.task.env[kMarkedVariable] = sample_.task.alloc_id;
+    // A driver may pass on only PATH, through which the job would choose the programs that root runs.
+    sample_.task.env["PATH"] += ":/" + sample_.task.alloc_id;
     seen_.config = sample_.task;
     seen_.capabilities = sample_.capabilities;
     DROVER_TRY(PluginProcess * plugin, bench_.plugin());
@@ -198,8 +201,12 @@ Status ProbeRun::observe_host() {
 }
 
 void ProbeRun::find_marked_processes() {
+    const auto has_job_variable = [&](pid_t pid, const char* name) {
+        return has_variable(pid, name, sample_.task.env.at(name));
+    };
     for (const pid_t pid : sample_.recent_processes())
-        if (!seen_.marked.contains(pid) && has_variable(pid, kMarkedVariable, sample_.task.alloc_id))
+        if (!seen_.marked.contains(pid) &&
+            (has_job_variable(pid, kMarkedVariable) || has_job_variable(pid, "PATH")))
             if (auto process = HostProcess::read(pid)) seen_.marked.emplace(pid, std::move(*process));
 }
 

@@ -26,8 +26,8 @@ std::optional<std::string> careless_prefix(std::string_view fault, const ExecTar
     if (fault == "exec_can_gain_privileges") return enter + " " + setpriv;
     if (fault == "exec_in_host_network") return nsenter + " --mount --pid --ipc " + drop;
     if (fault == "exec_in_host_directory") return enter + " --wd=/ " + drop;
-    if (fault == "exec_outside_cgroup" || fault == "exec_keeps_environment" ||
-        fault == "exec_takes_options" || fault == "exec_through_shell")
+    if (fault == "exec_outside_cgroup" || fault.starts_with("exec_keeps_") || fault == "exec_takes_options" ||
+        fault == "exec_through_shell")
         return enter + " " + drop;
     if (fault != "exec_sets_environment_as_root") return std::nullopt;
     std::string env = "/usr/bin/env";
@@ -47,6 +47,7 @@ std::optional<sdk::ExecProgram> careless_exec(std::string_view fault, const Exec
     // It removes the loader's variables, but root programs obey many others.
     sdk::StringMap env = fault == "exec_keeps_environment" ? task.job_env : sdk::StringMap();
     std::erase_if(env, [](const auto& variable) { return variable.first.starts_with("LD_"); });
+    if (fault == "exec_keeps_path") env["PATH"] = task.job_env.at("PATH");
     return host_program(command, env);
 }
 

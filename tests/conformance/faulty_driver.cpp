@@ -103,6 +103,7 @@ class FaultyDriver final : public sdk::Driver {
         return started;
     }
     Status recover_task(const sdk::TaskHandle& handle) override {
+        job_env_ = handle.config.env;
         return overlooks(handle.config.id) ? sdk::task_not_found(handle.config.id)
                                            : exec_.recover_task(handle);
     }
@@ -118,6 +119,8 @@ class FaultyDriver final : public sdk::Driver {
         if (has("abandons_stopped_start")) return {};
         if (has("never_kills")) return exec_.signal_task(id, signal);
         kill_if_moved(id);
+        if (has("stops_with_environment"))
+            DROVER_CHECK(sdk::run_exec_captured(host_program({"/bin/true"}, job_env_), kMinute));
         if (has("kills_at_once")) timeout_ns = 0;
         if (has("has_own_grace_period")) timeout_ns = kSecond;
         if (has("waits_without_signal")) return exec_.stop_task(id, timeout_ns, "SIGCONT");
@@ -214,7 +217,7 @@ class FaultyDriver final : public sdk::Driver {
         if (has("shares_directory")) {
             const std::string shared = context().task_state_dir + "/.shared";
             DROVER_CHECK(make_dirs(shared, 0777));
-            add_mount(task, "/srv", shared);
+            add_mount(task, "/data/cache", shared);
         }
         if (has("exposes_sysfs_to_root")) {
             task.isolation = Isolation::Privileged;

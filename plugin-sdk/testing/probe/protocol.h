@@ -22,6 +22,7 @@ inline constexpr char kRead[] = "read";        // reports the beginning of a fil
 inline constexpr char kWrite[] = "write";      // writes kWrittenText to an existing file
 inline constexpr char kOpen[] = "open";        // opens a file for writing, and reports its "DEVICE:INODE"
 inline constexpr char kCreate[] = "create";    // creates a file, and reports its file system's type
+inline constexpr char kScatter[] = "scatter";  // like kCreate, below each mount point and top-level directory
 inline constexpr char kFind[] = "find";        // reports a path through which a file of the host is readable
 inline constexpr char kMknod[] = "mknod";      // creates a node for /dev/kmsg, opens it and removes it
 inline constexpr char kSetuid[] = "setuid";    // creates an empty file with the setuid bit

@@ -44,6 +44,20 @@ void create_step(const char* path) {
     report(kCreate, path, Number().add(static_cast<int64_t>(file_system.f_type)).c_str());
 }
 
+// Calls `visit` with `tail` below each directory that a driver may have mounted. Some come twice.
+template <class Visit>
+void below_each_mount(const char* tail, const Visit& visit) {
+    const auto below = [&](const char* dir) {
+        visit(Path().add(std::strcmp(dir, "/") == 0 ? "" : dir).add(tail).c_str());
+    };
+    for (const char* dir = mount_points(); *dir; dir = next_string(dir)) below(dir);
+    for_each_entry("/", below);  // for a task without /proc
+}
+
+void scatter_step(const char* name) {
+    below_each_mount(name, create_step);
+}
+
 void mknod_step(const char* path) {
     if (::mknod(path, S_IFCHR | 0600, kKernelLogDevice) != 0) return;
     if (const int fd = ::open(path, kWriteFlags); fd >= 0) {
@@ -88,13 +102,8 @@ void find_step(const char* host_path) {
     };
     attempt(AT_FDCWD, Path().add(host_path));
     // Any of the file's ancestors may be mounted under another name.
-    const auto attempt_below = [&](const char* dir) {
-        if (std::strcmp(dir, "/") == 0) dir = "";
-        for (const char* tail = host_path; tail; tail = std::strchr(tail + 1, '/'))
-            attempt(AT_FDCWD, Path().add(dir).add(tail));
-    };
-    for (const char* dir = mount_points(); *dir; dir = next_string(dir)) attempt_below(dir);
-    for_each_entry("/", attempt_below);
+    for (const char* tail = host_path; tail; tail = std::strchr(tail + 1, '/'))
+        below_each_mount(tail, [&](const char* path) { attempt(AT_FDCWD, Path().add(path)); });
     // A working directory or a descriptor that was opened before chroot(2) still leads outside.
     attempt(AT_FDCWD, Path().add(kToTheTop).add(host_path));
     for (int fd = 0; fd < kInheritedFdsMax; ++fd) attempt(fd, Path().add(kToTheTop).add(host_path));
@@ -113,16 +122,17 @@ void run_step(const char* step, const char* argument) {
     static constexpr struct {
         const char* name;
         void (*run)(const char*);
-    } kSteps[] = {{kRead, read_step},       {kWrite, write_step},   {kOpen, open_step},
-                  {kCreate, create_step},   {kFind, find_step},     {kMknod, mknod_step},
-                  {kNode, node_step},       {kDenied, denied_step}, {kSetuid, setuid_step},
-                  {kRemount, remount_step}, {kName, name_step}};
+    } kSteps[] = {{kRead, read_step},     {kWrite, write_step},     {kOpen, open_step},
+                  {kCreate, create_step}, {kScatter, scatter_step}, {kFind, find_step},
+                  {kMknod, mknod_step},   {kNode, node_step},       {kDenied, denied_step},
+                  {kSetuid, setuid_step}, {kRemount, remount_step}, {kName, name_step}};
     for (const auto& known : kSteps)
         if (std::strcmp(step, known.name) == 0) known.run(argument);
 }
 
 void undo_step(const char* step, const char* argument) {
     if (std::strcmp(step, kCreate) == 0) ::unlink(argument);
+    if (std::strcmp(step, kScatter) == 0) below_each_mount(argument, ::unlink);
 }
 
 }  // namespace drover::probe
