@@ -4,8 +4,8 @@
 
 namespace drover::sdk {
 
-// Returns the descriptor of the original stdout. The first call points descriptor 1 at stderr, which the
-// host logs. In a process that a host has launched, that call precedes all constructors.
+// Returns the descriptor of the original stdout. Descriptor 1 then leads to stderr, which the host logs. In
+// a process that a host has launched, it has done so since before the first constructor.
 int claim_stdout();
 
 }  // namespace drover::sdk

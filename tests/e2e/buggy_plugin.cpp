@@ -33,6 +33,8 @@ using drover::Result, drover::Status;
     if (kind == "abort") std::abort();
     if (kind == "overflow") recurse(&depth);
     if (kind == "thread") std::thread(trigger, "throw").join();
+    if (kind == "exec" && ::unsetenv("BUG") == 0) ::execl("/proc/self/exe", "buggy", nullptr);
+    if (kind == "helper" && std::system("echo \"helper: $(/proc/$PPID/exe helper)\"") != 0) std::abort();
     while (kind == "hang") ::pause();
 }
 
@@ -119,6 +121,8 @@ class Device final : public sdk::DevicePlugin {
 }  // namespace buggy
 
 int main(int argc, char** argv) {
+    buggy::reach("main");
+    if (argc > 1 && std::string_view(argv[1]) == "helper") return 0;
     using drover::sdk::serve;
     return argc > 1 ? serve<buggy::Device>(argc, argv) : serve<buggy::Driver>(argc, argv);
 }

@@ -69,6 +69,12 @@ class PluginRun(unittest.TestCase):
             self.assertIn(line + "\n", text)
         self.assertNotIn("from the shell", text)
 
+    def test_a_plugin_that_executes_itself_again_keeps_its_handshake(self) -> None:
+        self.assertEqual(self.output(self.command(), 0, bug="main:exec").count("stderr | a library is loading\n"), 2)
+
+    def test_a_plugins_executable_keeps_its_stdout_as_a_helper(self) -> None:
+        self.assertIn("helper: a library is loading\n", self.output(self.command(), 0, bug="constructor:helper"))
+
     def test_configures_the_plugin_and_selects_a_task(self) -> None:
         config, path = self.dir / "plugin.hcl", self.dir / "two.hcl"
         config.write_text("plugin { enabled = true }")

@@ -18,6 +18,10 @@ using drover::Directory;
 constexpr uint64_t kFileBytesMax = 1 << 20;
 constexpr uint32_t kNobody = 65534;
 
+// LXC's cgroups, below the task's.
+constexpr char kContainerCgroup[] = "/container";
+constexpr char kMonitorCgroup[] = "/monitor";
+
 constexpr char kConfigTemplate[] = R"(
 lxc.uts.name = {hostname}
 lxc.rootfs.path = dir:{root}
@@ -115,6 +119,13 @@ Status write_config(const sdk::TaskConfig& task, const sdk::Sandbox& sandbox, co
         text += "lxc.namespace.share.net = " + task.network_isolation->path + "\n";
     } else {
         text += "lxc.net.0.type = none\n";  // LXC's name for the host's network
+    }
+    // cgroup v1 counts an OOM kill only in the victim's own cgroup, and LXC removes its own before the SDK
+    // can read them. So move the container into the task's.
+    if (drover::cgroup::mounted().version == drover::cgroup::Version::V1) {
+        DROVER_TRY(const auto group, drover::cgroup::Cgroup::open(cgroup));
+        text += fmt::format("lxc.hook.start-host = /bin/sh -c 'echo $LXC_PID >{}/cgroup.procs'\n",
+                            group.dir("memory"));
     }
     DROVER_TRY(const std::string devices, device_settings(sandbox.devices));
     DROVER_TRY(const Directory dir, Directory::open(sandbox.dir));

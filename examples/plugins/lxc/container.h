@@ -10,10 +10,6 @@ namespace lxc {
 namespace sdk = drover::sdk;
 using drover::Code, drover::Error, drover::Result, drover::Status, drover::make_error;
 
-// LXC's cgroups, below the task's.
-inline constexpr char kContainerCgroup[] = "/container";
-inline constexpr char kMonitorCgroup[] = "/monitor";
-
 // Writes the files "config" and "seccomp" into the sandbox's directory. `cgroup` is the task's.
 Status write_config(const sdk::TaskConfig& task, const sdk::Sandbox& sandbox, const std::string& cgroup);
 

@@ -116,7 +116,6 @@ class LxcDriver final : public sdk::RuntimeDriver {
                         "--"};
         runtime.args.insert(runtime.args.end(), sandbox.command.begin(), sandbox.command.end());
         runtime.network_namespace.clear();  // Only the container joins it, not LXC's monitor.
-        runtime.oom_cgroups = {runtime.cgroup + kContainerCgroup, runtime.cgroup + kMonitorCgroup};
         return {};
     }
 

@@ -8,9 +8,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from drover import BUILD, DROVER, QUIET, Agent, job, task, wait_for
+from drover import BUILD, DROVER, Agent, job, task, wait_for
 from require import SOURCE, require, require_program
-from scenario import CLIENT_OPTIONS
 
 EXAMPLES = Path(SOURCE, "examples/plugins")
 SCRIPT = """trap 'cat /local/setting' HUP; trap 'echo stopping; exit 0' TERM
@@ -48,8 +47,6 @@ class GvisorDriver(unittest.TestCase):
     def test_a_baseline_task_survives_its_plugin_and_agent(self) -> None:
         agent = Agent(f"""plugin_dir = "{self.plugin.parent}"
             plugin "{self.driver}" {{\n config {{ image_dir = "{self.dir}/images" }}\n}}""")
-        config = Path(agent.config)
-        config.write_text(config.read_text().replace(QUIET[1], CLIENT_OPTIONS.replace("raw_exec", self.driver)))
         self.enterContext(agent)
         wait_for("the driver", lambda: agent.driver_healthy(agent.get("/v1/nodes")[0], self.driver))
         agent.cli("namespace", "apply", "-isolation", "baseline", "default")
