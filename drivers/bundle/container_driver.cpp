@@ -73,15 +73,30 @@ Status make_mount_points(const Bundle& bundle) {
     return {};
 }
 
-// Returns true if a mount's target is missing from a read-only directory of the root, where the runtime
-// cannot create it.
-bool lacks_mount_points(const std::vector<sdk::Mount>& mounts, const HostView& host) {
-    if (mounts.empty()) return false;
-    const auto view = view_of(host);
-    return std::ranges::any_of(mounts, [&](const sdk::Mount& mount) {
+// Returns the mounts whose target is missing from a read-only directory of the root, where the runtime cannot
+// create it.
+std::vector<sdk::Mount> without_mount_points(std::vector<sdk::Mount> mounts, const HostView& host) {
+    if (mounts.empty()) return mounts;
+    std::erase_if(mounts, [view = view_of(host)](const sdk::Mount& mount) {
         const std::string target = host_path(mount.task_path, view);
-        return !target.empty() && !path_exists(target);  // trusted path: existence check only
+        return target.empty() || path_exists(target);  // trusted path: existence check only
     });
+    return mounts;
+}
+
+Status merge_mount_points(const std::vector<sdk::Mount>& mounts, const std::string& dir,
+                          const std::vector<std::string>& hidden, HostView& host) {
+    DROVER_TRY(const auto files, Directory::open(dir));
+    for (const sdk::Mount& mount : mounts) {
+        const bool is_directory = Directory::open(mount.host_path + "/").has_value();
+        const std::string name = is_directory ? "/empty-directory" : "/empty-file";
+        DROVER_CHECK(make_mount_point(files, name, is_directory));
+        // trusted path: no file access
+        std::string path = std::filesystem::path("/./" + mount.task_path + "/").lexically_normal();
+        path.pop_back();
+        DROVER_CHECK(add_mount_point({dir + name, path, is_directory}, hidden, host));
+    }
+    return {};
 }
 
 Status open_root_to_all_users(const Bundle& bundle) {
@@ -364,7 +379,11 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(const auto edits, cdi::load_edits(task.cdi_devices));
     EtcFiles etc_files = generate_etc_files(task, host);
     const bool has_user_namespace = !plugin.userns_host_ids.empty() && isolation.userns_mode != "host";
-    const bool needs_mount_points = lacks_mount_points(task.mounts, host);
+    const auto new_targets = without_mount_points(task.mounts, host);
+    const bool needs_mount_points = !new_targets.empty();
+    // Without a user namespace, the runtime creates them in the setup layers.
+    if (needs_mount_points && has_user_namespace && isolation.image_dir.empty())
+        DROVER_CHECK(merge_mount_points(new_targets, dir, hidden, host));
     const bool has_layers =
         isolation.readonly_rootfs == false ||
         (!has_user_namespace && (needs_mount_points || !edits.mounts.empty() || !edits.hooks.empty()));
@@ -431,7 +450,7 @@ Error ContainerDriver::explain(Error error, const std::string& task_id) {
     if (told.find("mount") == std::string::npos || !ends_with(told, "read-only file system")) return error;
     told +=
         " (a mount point must already exist inside a read-only volume, and with a user namespace also inside "
-        "a host directory; create it)";
+        "an image_dir; create it)";
     return Error(error.code(), told, error.retry());
 }
 

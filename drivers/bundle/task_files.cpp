@@ -72,6 +72,21 @@ class RootMerger {
         return {};
     }
 
+    Status add_mount_point(const HostView::Entry& placeholder) {
+        const std::string& path = placeholder.destination;
+        for (size_t end = path.find('/', 1); end != std::string::npos; end = path.find('/', end + 1)) {
+            const std::string parent = path.substr(0, end);
+            const auto entry = std::ranges::find(root_.entries, parent, &HostView::Entry::destination);
+            if (entry != root_.entries.end() && entry->writable) return {};  // the task's own directory
+            const auto mount = take_at(root_.entries, parent);
+            const auto link = take_at(root_.symlinks, parent);
+            if (mount || link) DROVER_CHECK(expand(parent, link));
+        }
+        take_at(root_.symlinks, path);  // one that leads nowhere
+        root_.entries.push_back(placeholder);
+        return {};
+    }
+
  private:
     // Adds the entries of the host directory at `path`. If that was a link, such as /bin, they become links
     // into its target, which cost less than mounts.
@@ -136,6 +151,12 @@ Status add_task_files(const std::string& task_dir, const std::vector<std::string
     RootMerger merger(root, hidden, !is_nomad_chroot);
     root.task_writable_dir = dir.path();
     for (const auto& name : names) DROVER_CHECK(merger.add(dir, name, "/" + name));
+    sort_by_depth(root);
+    return {};
+}
+
+Status add_mount_point(const HostView::Entry& placeholder, const std::vector<std::string>& hidden, HostView& root) {
+    DROVER_CHECK(RootMerger(root, hidden, true).add_mount_point(placeholder));
     sort_by_depth(root);
     return {};
 }

@@ -19,4 +19,8 @@ Status add_task_files(const std::string& task_dir, const std::vector<std::string
 Status replace_root_file(const std::string& source, const std::string& path,
                          const std::vector<std::string>& hidden, HostView& root);
 
+// Adds a mount point at the normal path `placeholder.destination`, by replacing the host's directories above
+// it with their entries. Its source is an empty file or directory. Unlike an overlay, this works in a user namespace.
+Status add_mount_point(const HostView::Entry& placeholder, const std::vector<std::string>& hidden, HostView& root);
+
 }  // namespace drover::drivers::oci

@@ -152,7 +152,7 @@ Status RuntimeDriver::cleanup_runtime(const Sandbox& /*sandbox*/) {
 
 Status RuntimeDriver::cleanup(const std::string& task_id) {
     const SandboxFiles files(state_dir(), task_id);
-    const Status cleaned = cleanup_runtime(files.paths());
+    Status cleaned = cleanup_runtime(files.paths());
     DROVER_CHECK(files.remove());
     return cleaned;
 }

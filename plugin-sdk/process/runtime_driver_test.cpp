@@ -258,7 +258,7 @@ TEST_F(RuntimeDriverTest, NoLinkLeadsAMountOutOfItsPlace) {
     ASSERT_EQ(::symlink("../dev", (local + "/dev").c_str()), 0);
     const auto refusal = [&](const std::string& source, const std::string& target) {
         add_mount(source, target);
-        const std::string error = start(kIdle);
+        std::string error = start(kIdle);
         task_.mounts.pop_back();
         return error;
     };

@@ -226,6 +226,21 @@ def tmpfs(path):
 
 
 class Volumes(unittest.TestCase):
+    def test_mount_points_in_the_hosts_directories_with_a_user_namespace(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        os.chmod(folder, 0o755)
+        os.mkdir(f"{folder}/content")
+        agent = self.enterContext(Agent(f"""client {{\n host_volume "v" {{ path = "{folder}" }}\n}}
+            plugin "exec" {{\n config {{ userns_host_ids = "100000-165535" }}\n}}"""))
+        paths = ["/lib/drover-test", "/usr/share/drover-test/below", "/etc/drover-test/"]
+        lister = task(driver="exec", VolumeMounts=[{"Volume": "v", "Destination": path} for path in paths],
+                      Config={"command": "/bin/ls", "args": ["/etc/passwd", *(f"{path}/content" for path in paths)]})
+        agent.run_job(job("j", [lister], "batch", Volumes={"v": {"Type": "host", "Source": "v"}},
+                          RestartPolicy=ONE_TRY, ReschedulePolicy=NO_RESCHEDULE))
+        [alloc] = wait_for("the end", lambda: [each for each in agent.allocs("j")
+                                               if each["ClientStatus"] in ("complete", "failed")])
+        self.assertEqual(alloc["ClientStatus"], "complete", alloc["TaskStates"]["t"]["Events"])
+
     def test_tasks_have_the_groups_host_volumes(self):
         with (tempfile.TemporaryDirectory(prefix="drover-volume-") as folder,
               tmpfs(os.path.join(folder, "below")) as below, Agent(extra=f"""
