@@ -10,6 +10,7 @@
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "base/sys/proc.h"
 #include "cgroup/cgroup.h"
 
 namespace drover::sdk::testing {
@@ -58,6 +59,7 @@ Result<Credentials> read_credentials(pid_t pid) {
 Result<HostProcess> HostProcess::read(pid_t pid) {
     HostProcess process;
     process.pid = pid;
+    process.parent = sys::read_proc_stat(pid).parent;
     process.name = process_name(pid);
     DROVER_TRY(process.credentials, read_credentials(pid));
     process.oom_score_adj = read_number(proc_entry(pid, "oom_score_adj")).value_or(0);

@@ -16,7 +16,7 @@ struct HostProcess {
         return scopes.at(kind) == other.scopes.at(kind);
     }
 
-    pid_t pid = 0;
+    pid_t pid = 0, parent = 0;
     std::string name;
     Credentials credentials;
     StringMap scopes;  // file_id() of its root directory and its namespaces

@@ -57,6 +57,17 @@ std::string directory_of(const std::string& path) {
     return path.substr(0, path.rfind('/') + 1);
 }
 
+// Only a supervisor may stay outside the limits. A runtime may move the processes that it starts to a cgroup
+// of its own, so the supervisor's limits prove nothing about them.
+std::vector<HostProcess> processes_to_limit(const Observation& seen, const Workload& workload) {
+    if (workload.process) return {*workload.process};
+    std::vector<HostProcess> childless;
+    for (const HostProcess& process : seen.task_tree)
+        if (std::ranges::count(seen.task_tree, process.pid, &HostProcess::parent) == 0)
+            childless.push_back(process);
+    return childless;
+}
+
 // Returns true if `inner` is in one of the cgroups that limit `outer`, or `outer` has no limit.
 bool shares_limit(const HostProcess::Settings& inner, const HostProcess::Settings& outer) {
     return outer.empty() ||
@@ -193,16 +204,20 @@ Verdict sees_no_host_processes(const Observation& seen, const Workload& workload
 Verdict has_memory_limit(const Observation& seen, const Workload& workload) {
     // A driver may add the overhead of its runtime.
     const int64_t limit_max = 4 * seen.config.resources.linux_resources.memory_limit_bytes;
-    for (const HostProcess& process : seen.host_processes(workload))
-        for (const auto& [cgroup, limit] : process.memory_limits)
-            if (limit <= limit_max) return {};
-    return failed("expected a memory limit of about {} MiB, found none", seen.config.resources.memory_mb);
+    for (const HostProcess& process : processes_to_limit(seen, workload))
+        if (std::ranges::none_of(process.memory_limits,
+                                 [&](const auto& limit) { return limit.second <= limit_max; }))
+            return failed("expected a memory limit of about {} MiB, found none for process {} ({})",
+                          seen.config.resources.memory_mb, process.pid, process.name);
+    return {};
 }
 
 Verdict has_process_limit(const Observation& seen, const Workload& workload) {
-    for (const HostProcess& process : seen.host_processes(workload))
-        if (!process.process_limits.empty()) return {};
-    return failed("expected a limit on processes (pids.max), found none");
+    for (const HostProcess& process : processes_to_limit(seen, workload))
+        if (process.process_limits.empty())
+            return failed("expected a limit on processes (pids.max), found none for process {} ({})",
+                          process.pid, process.name);
+    return {};
 }
 
 Verdict has_no_priority(const Observation& seen, const Workload& workload) {
@@ -299,8 +314,7 @@ Verdict marked_processes_are_confined(const Observation& seen) {
 Verdict is_apart_from(const Workload& task, const Workload& other) {
     if (!task.report) return not_asked();
     for (const auto& [file, route] : (*task.report)[probe::kFind])
-        return failed("expected no access to another allocation's files, found its {} readable{}", file,
-                      route == file ? "" : " as " + route);
+        return failed("expected no access to another allocation's files, found one readable as {}", route);
     for (const char* kind : {"pid", "ipc"})
         if (task.process && other.process && task.process->shares(kind, *other.process))
             return failed("expected a {} namespace of its own, found that of another allocation", kind);

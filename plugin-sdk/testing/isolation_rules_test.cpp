@@ -168,11 +168,15 @@ TEST_F(IsolationRules, ATaskHasNoPriority) {
     EXPECT_TRUE(has_result(apply_rule(seen, has_no_priority), Fail, "oom_score_adj"));
 }
 
-TEST_F(IsolationRules, AGuestsLimitsAreThoseOfItsRuntime) {
+TEST_F(IsolationRules, AGuestsLimitsAreThoseOfItsSandboxAndNotOfItsSupervisor) {
     seen.task = seen.execs[0] = guest_with_id("65534");
-    seen.task_tree = {seen.host};
+    seen.task_tree = {seen.host, seen.host};
+    HostProcess &supervisor = seen.task_tree[0], &sandbox = seen.task_tree[1];
+    sandbox.parent = supervisor.pid;
+    sandbox.pid = supervisor.pid + 1;
+    supervisor.process_limits = {{"/task", 100}};
     EXPECT_TRUE(has_result(apply_rule(seen, has_process_limit), Fail, "pids.max"));
-    seen.task_tree[0].process_limits = {{"/task", 100}};
+    std::swap(supervisor.process_limits, sandbox.process_limits);
     EXPECT_TRUE(has_result(apply_rule(seen, has_process_limit), Pass));
 }
 

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/files.h"
+#include "base/uuid.h"
 
 namespace drover::sdk::testing {
 namespace {
@@ -75,7 +76,8 @@ void IsolationTargets::add_host_files(const std::string& bench_dir, const Sample
     const std::string state_dir = bench_dir + "/tasks";
     for (const char* dir : {bench_dir.c_str(), state_dir.c_str(), "/dev/shm", "/home", "/root", "/run",
                             "/var/lib", "/var/log", "/var/tmp"}) {
-        const auto path = fmt::format("{}/.drover-check-{}-host-file", dir, sample.task.alloc_id);
+        const auto path = fmt::format("{}/.drover-check-{}-{}-host-file", dir, short_id(sample.task.alloc_id),
+                                      host_files_.size());
         if (!write_file_with_mode(path, "", mode)) continue;
         host_files_.push_back(path);
         plan.push_back({probe::kFind, path});

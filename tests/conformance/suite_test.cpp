@@ -322,7 +322,7 @@ const RuntimeCase kProcessCases[] = {
     {"isolation/paths", "exposes_data_dir", "host-file readable"},
     {"isolation/paths", "exposes_shared_memory", "readable as /shm/"},
     {"isolation/paths", "exec_in_host_directory", "readable as ../"},
-    {"isolation/neighbors", "shares_directory", "found its /data/cache/"},
+    {"isolation/neighbors", "shares_directory", "readable as /data/cache/"},
     {"isolation/neighbors", "exposes_data_dir", "/secrets/"},
     {"isolation/processes", "shares_host_pids", "pid namespace"},
     {"isolation/processes", "shares_host_ipc", "ipc namespace"},
