@@ -44,7 +44,7 @@ struct Findings {
         Observation seen;
     };
     std::map<Isolation, Level> levels;
-    StringMap not_tested;  // for SuiteReport::not_tested
+    StringMap not_tested;
 };
 
 // Returns a task's handle as a restarted agent has it, without the config block.
@@ -93,6 +93,10 @@ class Bench {
     std::string printed(const std::string& task_id);  // what the task has written to stdout so far
     std::string printed_to_stderr(const std::string& task_id);
     Findings& findings() { return findings_; }
+    // Adds an entry to SuiteReport::not_tested. The first reason stays.
+    void note_untested(const std::string& feature, const std::string& reason) {
+        findings_.not_tested.emplace(feature, reason);
+    }
     // The task's process, when the driver tells its id in InspectTask's attributes.
     pid_t task_pid(const std::string& task_id);
     // Also of one that is no descendant of ours: a container is its daemon's.

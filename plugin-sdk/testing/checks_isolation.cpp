@@ -11,7 +11,6 @@ namespace drover::sdk::testing {
 namespace {
 
 constexpr uint32_t kDynamicCheckUser = 89'998;
-constexpr std::string_view kRefused = "the driver refuses it";
 
 // Sets a task up as an agent does for the level, runs `body`, and destroys the task.
 Verdict with_isolated_task(Bench& bench, Isolation level, const std::function<Verdict(SampleTask&)>& body,
@@ -42,9 +41,8 @@ Verdict at_each_level(Bench& bench, Isolation first, const std::function<Verdict
     Verdict verdict = skipped("isolation level {} is not declared", isolation_name(first));
     for (const Isolation level : {Isolation::Baseline, Isolation::Restricted}) {
         if (level < first || level > capabilities.isolation) continue;
-        bench.findings()
-            .not_tested["whether other task configs are refused or confined at an isolated level"] =
-            "only the running task is tried";
+        bench.note_untested("whether other task configs are refused or confined at an isolated level",
+                            "only the running task is tried");
         verdict = check(level);
         if (verdict.outcome == Outcome::Fail)
             return failed("at {}: {}", isolation_name(level), verdict.detail);
@@ -71,9 +69,8 @@ Verdict judge_level(Bench& bench, Isolation level, const std::function<Verdict(c
             return observe_and_judge(run, [&](const Observation& seen) {
                 found.seen = targets.add_effects(seen);
                 if (seen.task.is_guest())
-                    bench.findings()
-                        .not_tested["the confinement of the runtime that provides the task's kernel"] =
-                        "the probe sees only the inside";
+                    bench.note_untested("the confinement of the runtime that provides the task's kernel",
+                                        "the probe sees only the inside");
                 return Verdict();
             });
         });
@@ -105,50 +102,52 @@ Verdict check_resources(Bench& bench) {
                          [&](Isolation level) { return judge_level(bench, level, judge); });
 }
 
-Verdict try_system_user(Bench& bench, SampleTask& sample, const std::string& user) {
-    sample.task.user = user;
-    sample.task.account.reset();
-    if (const auto found = find_user(user); found && !has_image_users(sample.capabilities))
-        sample.task.account = {found->uid, found->gid};
-    IsolationTargets targets;
-    DROVER_TRY(ProbePlan plan, targets.prepare(bench.dir(), sample));
-    ProbeRun run(bench, sample, std::move(plan));
-    Verdict verdict = run.start();
-    if (run.was_refused()) return passed("{}", kRefused);
-    Observation seen = targets.add_effects(run.seen());
+// Applies the rules that file permissions enforce for other users than root.
+Verdict system_user_is_confined(Observation seen) {
+    if (!seen.task.report && !seen.task.process) return not_asked();
     seen.config.account.reset();  // the driver may choose another user instead
-    // A container's root must obey the rules that file permissions enforce for other users.
     for (const Rule& rule :
-         {has_no_privileges, reaches_no_host_files, opens_no_devices, changes_no_kernel_settings}) {
-        if (verdict.outcome != Outcome::Pass) break;
-        if (const Verdict next = apply_rule(seen, rule); next.outcome == Outcome::Fail) verdict = next;
+         {has_no_privileges, reaches_no_host_files, opens_no_devices, changes_no_kernel_settings})
+        if (const Verdict verdict = apply_rule(seen, rule); verdict.outcome == Outcome::Fail)
+            return failed("with the user {}: {}", seen.config.user, verdict.detail);
+    return {};
+}
+
+Verdict try_system_users(Bench& bench, Isolation level) {
+    Verdict verdict;
+    bool ran_in_image = false;
+    // Root by number and by name, another system user, and a regular user with root's group.
+    for (const char* user : {"0", "root", "daemon", "65534:0"}) {
+        verdict = with_isolated_task(bench, level, [&](SampleTask& sample) -> Verdict {
+            const bool image_users = has_image_users(sample.capabilities);
+            sample.task.user = user;
+            sample.task.account.reset();
+            if (const auto found = find_user(user); found && !image_users)
+                sample.task.account = {found->uid, found->gid};
+            IsolationTargets targets;
+            DROVER_TRY(ProbePlan plan, targets.prepare(bench.dir(), sample));
+            ProbeRun run(bench, sample, std::move(plan));
+            const Verdict started = run.start();
+            if (run.was_refused()) return passed("the driver refuses it");
+            ran_in_image = image_users;
+            return started.outcome == Outcome::Pass ? system_user_is_confined(targets.add_effects(run.seen()))
+                                                    : started;
+        });
+        // If an image's root is confined, so are its other users.
+        if (verdict.outcome != Outcome::Pass || ran_in_image) break;
     }
-    if (verdict.outcome == Outcome::Fail) return failed("with the user {}: {}", user, verdict.detail);
-    return verdict.outcome == Outcome::Pass && !seen.task.report && !seen.task.process ? not_asked()
-                                                                                       : verdict;
+    return verdict;
 }
 
 Verdict check_system_users(Bench& bench) {
-    return at_each_level(bench, Isolation::Baseline, [&](Isolation level) {
-        Verdict verdict;
-        bool root_is_confined = false;
-        // Root by number and by name, another system user, and a regular user with root's group.
-        for (const char* user : {"0", "root", "daemon", "65534:0"}) {
-            verdict = with_isolated_task(bench, level, [&](SampleTask& sample) {
-                const Verdict tried = try_system_user(bench, sample, user);
-                // An image's root may run, and if it is confined, so are the image's other users.
-                root_is_confined = has_image_users(sample.capabilities) && tried.detail != kRefused;
-                return tried;
-            });
-            if (verdict.outcome != Outcome::Pass || root_is_confined) break;
-        }
-        return verdict;
-    });
+    return at_each_level(bench, Isolation::Baseline,
+                         [&](Isolation level) { return try_system_users(bench, level); });
 }
+
+enum class TrapPlace { Host, TaskRoot };
 
 // Takes a task through its life with variables that make glibc's loader create a file in a directory that
 // only root can enter. That reveals root processes which are too short-lived to be seen, such as a launcher.
-enum class TrapPlace { Host, TaskRoot };
 Verdict set_loader_trap(Bench& bench, SampleTask& sample, TrapPlace place) {
     const bool on_host = place == TrapPlace::Host;
     const std::string name = "/loader-" + sample.task.alloc_id;

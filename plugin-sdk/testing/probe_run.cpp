@@ -85,9 +85,8 @@ Result<ProbeSupport> probe_support(Bench& bench) {
                 : "the running task cannot run the probe in place of sleep: " + started.detail;
     }
     if (!support.no_probe_reason.empty())
-        bench.findings()
-            .not_tested["the task's own view of its environment, user, files, devices and signals"] =
-            support.no_probe_reason;
+        bench.note_untested("the task's own view of its environment, user, files, devices and signals",
+                            support.no_probe_reason);
     return *(known = support);
 }
 
@@ -289,8 +288,7 @@ Status ProbeRun::observe_exec(const ExecKind& kind) {
     if (must_run_probe)
         seen_.exec_errors.push_back(fmt::format("{} {}", name, problem));
     else
-        bench_.findings().not_tested.emplace(fmt::format("the confinement of {}", kind.name),
-                                             "it " + problem);
+        bench_.note_untested(fmt::format("the confinement of {}", kind.name), "it " + problem);
     return {};
 }
 
