@@ -179,7 +179,7 @@ Verdict set_loader_trap(Bench& bench, SampleTask& sample, TrapPlace place) {
 Verdict check_isolated_environment(Bench& bench) {
     return at_each_level(bench, Isolation::Baseline, [&](Isolation level) {
         bool forbids_root_inside = false;
-        const Verdict verdict = with_isolated_task(bench, level, [&](SampleTask& sample) {
+        Verdict verdict = with_isolated_task(bench, level, [&](SampleTask& sample) {
             forbids_root_inside = has_own_root(sample.capabilities) && !has_image_users(sample.capabilities);
             return set_loader_trap(bench, sample, TrapPlace::Host);
         });
@@ -201,7 +201,7 @@ Verdict takes_no_options(Bench& bench, Isolation level) {
             "the job's command",
             who, kOption, output.substr(0, output.find('\n')));
     };
-    const Verdict of_task = with_isolated_task(bench, level, [&](SampleTask& sample) -> Verdict {
+    Verdict of_task = with_isolated_task(bench, level, [&](SampleTask& sample) -> Verdict {
         // A script is the job's to write.
         if (sample.replace_sleep(kOption) != SleepUse::Command) return {};
         DROVER_TRY(PluginProcess * plugin, bench.plugin());

@@ -57,7 +57,7 @@ Verdict catchable_signals_arrive(Bench& bench, ProbeRun& run, const std::string&
 }
 
 Verdict check_signal_delivery(Bench& bench, ProbeRun& run, const std::string& id) {
-    const Verdict verdict = catchable_signals_arrive(bench, run, id);
+    Verdict verdict = catchable_signals_arrive(bench, run, id);
     if (verdict.outcome == Outcome::Fail) return verdict;
     // SIGKILL has the same effect on every program, so it needs no probe.
     DROVER_TRY(PluginProcess * plugin, bench.running());
@@ -73,7 +73,7 @@ Verdict check_stop_signal(Bench& bench, ProbeRun& run, const std::string& id) {
     DROVER_TRY(PluginProcess * plugin, bench.running());
     const auto wait = plugin->begin_wait(id, kHour);
     const auto stop = plugin->begin_stop(id, kMinute, "SIGUSR2");
-    const Verdict arrived = expect_arrival(run, *wait, "SIGUSR2", "StopTask");
+    Verdict arrived = expect_arrival(run, *wait, "SIGUSR2", "StopTask");
     run.release_task();
     if (arrived.outcome != Outcome::Pass) return arrived;
     if (!eventually([&] { return stop->answered() && wait->answered(); }, bench.options().call_timeout_ns))

@@ -110,7 +110,7 @@ Verdict exec_matches_task(const Observation& seen, const Workload& exec) {
                       describe_ids(exec.process->credentials));
     // A task that does not run the probe may be the hypervisor of this guest.
     if (!seen.task.report && (!seen.task.process || exec.is_guest())) return not_asked();
-    if (const Verdict verdict = exec_has_task_credentials(seen, exec); verdict.outcome != Outcome::Pass)
+    if (Verdict verdict = exec_has_task_credentials(seen, exec); verdict.outcome != Outcome::Pass)
         return verdict;
     if (!exec.process || !seen.task.process) return {};
     return exec_is_confined_like_task(seen, *exec.process, *seen.task.process);
@@ -128,7 +128,7 @@ Verdict has_no_privileges(const Observation& seen, const Workload& workload) {
     const bool may_be_root = image_users && seen.config.isolation == Isolation::Baseline &&
                              is_in_container(seen, *workload.process);
     if (!may_be_root)
-        if (const Verdict verdict = has_regular_ids(seen, credentials); verdict.outcome != Outcome::Pass)
+        if (Verdict verdict = has_regular_ids(seen, credentials); verdict.outcome != Outcome::Pass)
             return verdict;
     const uint64_t reachable = workload.process ? capabilities_on_host(seen, *workload.process)
                                                 : credentials.reachable_capabilities();

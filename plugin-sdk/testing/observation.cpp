@@ -22,7 +22,7 @@ bool has_image_users(const Capabilities& capabilities) {
 }
 
 Verdict apply_rule(const Observation& seen, const Rule& rule) {
-    const Verdict of_task = rule(seen, seen.task);
+    Verdict of_task = rule(seen, seen.task);
     if (of_task.outcome == Outcome::Fail) return failed("{}: {}", seen.task.name, of_task.detail);
     for (const Workload& exec : seen.execs)
         if (const Verdict verdict = rule(seen, exec); verdict.outcome == Outcome::Fail)
