@@ -155,7 +155,8 @@ Status add_task_files(const std::string& task_dir, const std::vector<std::string
     return {};
 }
 
-Status add_mount_point(const HostView::Entry& placeholder, const std::vector<std::string>& hidden, HostView& root) {
+Status add_mount_point(const HostView::Entry& placeholder, const std::vector<std::string>& hidden,
+                       HostView& root) {
     DROVER_CHECK(RootMerger(root, hidden, true).add_mount_point(placeholder));
     sort_by_depth(root);
     return {};

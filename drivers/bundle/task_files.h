@@ -20,7 +20,9 @@ Status replace_root_file(const std::string& source, const std::string& path,
                          const std::vector<std::string>& hidden, HostView& root);
 
 // Adds a mount point at the normal path `placeholder.destination`, by replacing the host's directories above
-// it with their entries. Its source is an empty file or directory. Unlike an overlay, this works in a user namespace.
-Status add_mount_point(const HostView::Entry& placeholder, const std::vector<std::string>& hidden, HostView& root);
+// it with their entries. Its source is an empty file or directory. Unlike an overlay, this works in a user
+// namespace.
+Status add_mount_point(const HostView::Entry& placeholder, const std::vector<std::string>& hidden,
+                       HostView& root);
 
 }  // namespace drover::drivers::oci
