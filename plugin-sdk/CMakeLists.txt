@@ -19,12 +19,16 @@ target_include_directories(drover_sdk_wire PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/in
 
 drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
   SRCS
+    process/init_client.cpp
     process/process_driver.cpp
     process/remote_driver.cpp
     process/remote_lifecycle.cpp
     process/remote_logs.cpp
     process/remote_polling.cpp
     process/remote_task.cpp
+    process/root_guard.cpp
+    process/runtime_driver.cpp
+    process/sandbox_files.cpp
     process/task_index.cpp
     process/timers.cpp
     server/device_service.cpp
@@ -34,6 +38,7 @@ drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
     server/handshake.cpp
     server/sample_rounds.cpp
     server/serve.cpp
+    server/stdout_claim.cpp
     server/streams.cpp
     server/unary_call.cpp
     server/work_lane.cpp
@@ -61,22 +66,35 @@ drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
     testing/checks_process.cpp
     testing/checks_recovery.cpp
     testing/checks_safety.cpp
+    testing/checks_signals.cpp
     testing/checks_task.cpp
+    testing/credentials.cpp
     testing/device_calls.cpp
     testing/exec_session.cpp
     testing/exit_status.cpp
+    testing/host_process.cpp
+    testing/isolation_rules.cpp
+    testing/isolation_targets.cpp
+    testing/observation.cpp
     testing/outside.cpp
     testing/patience.cpp
     testing/plugin_process.cpp
-    testing/probe.cpp
-    testing/process_view.cpp
+    testing/probe_files.cpp
+    testing/probe_placement.cpp
+    testing/probe_report.cpp
+    testing/probe_run.cpp
     testing/rpc.cpp
+    testing/sample_task.cpp
     testing/streams.cpp
     testing/suite.cpp
-    testing/task_identity.cpp
     testing/test_host.cpp
     testing/usage.cpp
 )
+add_subdirectory(testing/probe)
+set(probe_file ${PROJECT_BINARY_DIR}/plugin-sdk/drover-check-probe)
+set_source_files_properties(testing/probe_files.cpp PROPERTIES
+  OBJECT_DEPENDS ${probe_file} COMPILE_DEFINITIONS DROVER_CHECK_PROBE_FILE="${probe_file}")
+add_dependencies(drover_sdk_testing drover-check-probe)
 
 drover_test(NAME sdk_wire DEPS sdk_wire
   SRCS
@@ -91,6 +109,8 @@ drover_test(NAME sdk_process_driver DEPS plugin-sdk cgroup base
     process/process_driver_test.cpp
     process/remote_driver_test.cpp
     process/remote_task_test.cpp
+    process/root_guard_test.cpp
+    process/runtime_driver_test.cpp
 )
 drover_test(NAME sdk_server DEPS plugin-sdk
   SRCS
@@ -100,8 +120,15 @@ drover_test(NAME sdk_server DEPS plugin-sdk
     server/sample_rounds_test.cpp
     server/work_lane_test.cpp
 )
+drover_test(NAME sdk_testing DEPS sdk_testing
+  SRCS
+    testing/isolation_rules_test.cpp
+    testing/probe_placement_test.cpp
+    testing/probe_report_test.cpp
+)
 drover_fuzz(NAME sdk_msgpack SRCS wire/msgpack_fuzz.cpp DEPS sdk_wire)
 drover_fuzz(NAME sdk_lenient_parse INPUT_KIB 4096 SRCS wire/lenient_parse_fuzz.cpp DEPS sdk_wire)
+drover_fuzz(NAME sdk_probe_report SRCS testing/probe_report_fuzz.cpp DEPS sdk_testing)
 drover_fuzz(NAME sdk_hclspec SRCS wire/hclspec_fuzz.cpp DEPS sdk_wire)
 
 # For authors: one archive of all that a plugin links, its headers, and find_package(DroverPluginSDK).

@@ -226,6 +226,21 @@ def tmpfs(path):
 
 
 class Volumes(unittest.TestCase):
+    def test_mount_points_in_the_hosts_directories_with_a_user_namespace(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        os.chmod(folder, 0o755)
+        os.mkdir(f"{folder}/content")
+        agent = self.enterContext(Agent(f"""client {{\n host_volume "v" {{ path = "{folder}" }}\n}}
+            plugin "exec" {{\n config {{ userns_host_ids = "100000-165535" }}\n}}"""))
+        paths = ["/lib/drover-test", "/usr/share/drover-test/below", "/etc/drover-test/"]
+        lister = task(driver="exec", VolumeMounts=[{"Volume": "v", "Destination": path} for path in paths],
+                      Config={"command": "/bin/ls", "args": ["/etc/passwd", *(f"{path}/content" for path in paths)]})
+        agent.run_job(job("j", [lister], "batch", Volumes={"v": {"Type": "host", "Source": "v"}},
+                          RestartPolicy=ONE_TRY, ReschedulePolicy=NO_RESCHEDULE))
+        [alloc] = wait_for("the end", lambda: [each for each in agent.allocs("j")
+                                               if each["ClientStatus"] in ("complete", "failed")])
+        self.assertEqual(alloc["ClientStatus"], "complete", alloc["TaskStates"]["t"]["Events"])
+
     def test_tasks_have_the_groups_host_volumes(self):
         with (tempfile.TemporaryDirectory(prefix="drover-volume-") as folder,
               tmpfs(os.path.join(folder, "below")) as below, Agent(extra=f"""
@@ -243,7 +258,10 @@ client {{
             volumes = {name: {"Name": name, "Type": "host", "Source": name, "ReadOnly": name == "kept"}
                        for name in ("shared", "kept")}
             mounts = [{"Volume": name, "Destination": f"/srv-{name}"} for name in volumes]
-            script = ("echo hi >/srv-shared/x; cat /srv-kept/x; touch /srv-kept/y || echo read-only; "
+            # The host's read-only directories have no such mount points.
+            mounts += [{"Volume": "kept", "Destination": path} for path in ("/lib/drover-test", "/etc/drover-test")]
+            script = ("echo hi >/srv-shared/x; cmp /lib/drover-test/x /etc/drover-test/x && "
+                      "cat /srv-kept/x; touch /srv-kept/y || echo read-only; "
                       "touch /srv-shared/below/a; touch /srv-kept/below/b || echo below too; exec sleep 3600")
             agent.run_job(job("volumes", [task(driver="exec", VolumeMounts=mounts, Config={
                 "command": "/bin/sh", "args": ["-c", script]})], Volumes=volumes))
@@ -251,6 +269,7 @@ client {{
             wait_for("its output", lambda: agent.cli("alloc", "logs", alloc).stdout == "hi\nread-only\nbelow too\n")
             self.assertEqual(sorted(os.listdir(folder)), ["below", "x"])
             self.assertEqual(os.listdir(below), ["a"])
+            self.assertFalse(os.path.exists("/etc/drover-test"))
             agent.run_job(job("raw", [task(VolumeMounts=mounts)], Volumes=volumes, RestartPolicy=ONE_TRY,
                               ReschedulePolicy=NO_RESCHEDULE))
             events = agent.wait_status("raw", "failed")[0]["TaskStates"]["t"]["Events"]
