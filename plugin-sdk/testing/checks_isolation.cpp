@@ -106,7 +106,7 @@ Verdict check_resources(Bench& bench) {
 Verdict system_user_is_confined(Observation seen) {
     if (!seen.task.report && !seen.task.process) return not_asked();
     seen.config.account.reset();  // the driver may choose another user instead
-    for (const Rule& rule :
+    for (const auto rule :
          {has_no_privileges, reaches_no_host_files, opens_no_devices, changes_no_kernel_settings})
         if (const Verdict verdict = apply_rule(seen, rule); verdict.outcome == Outcome::Fail)
             return failed("with the user {}: {}", seen.config.user, verdict.detail);
