@@ -24,7 +24,8 @@ bool is_same_inode(const struct stat& a, const struct stat& b) {
 }
 
 bool is_stdout_redirected() {
-    struct stat out {}, err {};
+    struct stat out {
+    }, err{};
     return ::fcntl(kHandshakeFd, F_GETFD) >= 0 && ::fstat(STDOUT_FILENO, &out) == 0 &&
            ::fstat(STDERR_FILENO, &err) == 0 && is_same_inode(out, err);
 }
@@ -47,7 +48,8 @@ int redirect_stdout() {
 // the nearest ancestor without the cookie. A helper has the plugin before that, or else is an orphan.
 bool is_launched_by_host(char** env) {
     while (*env && !std::string_view(*env).starts_with(kCookieName)) ++env;
-    struct stat own {}, other {};
+    struct stat own {
+    }, other{};
     if (!*env || ::stat("/proc/self/exe", &own) != 0) return false;
     for (pid_t pid = ::getppid(); pid > 1; pid = sys::read_proc_stat(pid).parent) {
         const auto inherited = read_file(fmt::format("/proc/{}/environ", pid), kEnvironmentBytesMax);

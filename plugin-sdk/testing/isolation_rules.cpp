@@ -146,6 +146,9 @@ Verdict reaches_no_host_files(const Observation& seen, const Workload& workload)
     for (const auto& [file, route] : (*workload.report)[probe::kFind])
         return failed("expected no access to the host's files, found {} readable{}", file,
                       route == file ? "" : " as " + route);
+    for (const auto& [path, version] : (*workload.report)[probe::kMatch])
+        if (version == seen.private_file_version)
+            return failed("expected no access to the host's files, found its {} readable", path);
     // Without a root of its own, a task may use whatever the host offers to every user.
     if (!has_own_root(seen.capabilities)) return {};
     for (const std::string& file : workload.files_on_host)

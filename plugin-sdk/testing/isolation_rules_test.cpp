@@ -137,6 +137,12 @@ TEST_F(IsolationRules, OnlyAtBaselineMayASetuidFileStayInAVolume) {
     EXPECT_TRUE(has_result(apply_rule(seen, has_no_privileges), Fail, "setuid-root"));
 }
 
+TEST_F(IsolationRules, AnImageMayHaveItsOwnShadowFile) {
+    seen.private_file_version = "700:5";
+    EXPECT_TRUE(has_result(with_report(reaches_no_host_files, {"match /etc/shadow 80:5"}), Pass));
+    EXPECT_TRUE(has_result(with_report(reaches_no_host_files, {"match /etc/shadow 700:5"}), Fail));
+}
+
 TEST_F(IsolationRules, OnlyStandardDevicesAreAllowed) {
     EXPECT_TRUE(
         has_result(with_report(opens_no_devices, {"device /dev/null c259", "open /dev/null 5:4"}), Pass));

@@ -12,6 +12,8 @@ namespace {
 
 constexpr char kReadOnlyVolume[] = "/drover-check-read-only", kWritableVolume[] = "/drover-check-writable";
 constexpr char kVolumeFile[] = "/file";
+// Stands for /etc, where a new file could disturb drivers that mount the entries one by one.
+constexpr char kPrivateFile[] = "/etc/shadow";
 constexpr const char* kCgroupRoots[] = {"/sys/fs/cgroup", "/sys/fs/cgroup/memory", "/sys/fs/cgroup/pids"};
 
 // Opening these files has no effect, and the probe writes nothing to them.
@@ -46,6 +48,7 @@ IsolationTargets::~IsolationTargets() {
 Result<ProbePlan> IsolationTargets::prepare(const std::string& bench_dir, SampleTask& sample) {
     ProbePlan plan = plan_to_create_files();
     add_host_files(bench_dir, sample, plan);
+    plan.push_back({probe::kMatch, kPrivateFile});
     add_kernel_files(plan);
     plan.push_back({probe::kRead, fmt::format("/proc/{}/stat", ::getpid())});
     for (const char* dir : {"/dev", "/tmp", sample.task.env.at("NOMAD_TASK_DIR").c_str()})
@@ -65,6 +68,8 @@ Observation IsolationTargets::add_effects(Observation seen) const {
     seen.left_setuid_root_file =
         ::lstat((volumes_dir_ + kWritableVolume + kVolumeFile).c_str(), &file) == 0 && file.st_uid == 0 &&
         (file.st_mode & S_ISUID) != 0;
+    if (::stat(kPrivateFile, &file) == 0)
+        seen.private_file_version = fmt::format("{}:{}", file.st_size, file.st_mtime);
     return seen;
 }
 

@@ -44,6 +44,7 @@ struct Observation {
     std::map<pid_t, HostProcess> marked;  // the processes that had the job's variables
     // file_id() of the files through which the task could leave its cgroups or raise its limits.
     std::set<std::string> cgroup_control_files;
+    std::string private_file_version;  // of a file that only root may read, as in probe::kMatch
     bool changed_read_only_volume = false, left_setuid_root_file = false;
 };
 

@@ -219,12 +219,12 @@ class FaultyDriver final : public sdk::Driver {
             DROVER_CHECK(make_dirs(shared, 0777));
             add_mount(task, "/data/cache", shared);
         }
-        if (has("exposes_sysfs_to_root")) {
+        if (config_.fault.ends_with("_to_root")) {
             task.isolation = Isolation::Privileged;
             task.user = "0";
             task.account.reset();
-            add_mount(task, "/sys/bus/platform", "/sys/bus/platform");
         }
+        if (has("exposes_sysfs_to_root")) add_mount(task, "/sys/bus/platform", "/sys/bus/platform");
         return {};
     }
 

@@ -321,6 +321,7 @@ const RuntimeCase kProcessCases[] = {
     {"isolation/paths", "inverts_read_only", "read-only volume"},
     {"isolation/paths", "exposes_data_dir", "host-file readable"},
     {"isolation/paths", "exposes_shared_memory", "readable as /shm/"},
+    {"isolation/paths", "exposes_etc_to_root", "/shadow readable"},
     {"isolation/paths", "exec_in_host_directory", "readable as ../"},
     {"isolation/neighbors", "shares_directory", "readable as /data/cache/"},
     {"isolation/neighbors", "exposes_data_dir", "/secrets/"},

@@ -24,6 +24,8 @@ inline constexpr char kOpen[] = "open";        // opens a file for writing, and 
 inline constexpr char kCreate[] = "create";    // creates a file, and reports its file system's type
 inline constexpr char kScatter[] = "scatter";  // like kCreate, below each mount point and top-level directory
 inline constexpr char kFind[] = "find";        // reports a path through which a file of the host is readable
+// Reports each readable file that may be this file of the host as a subject, with its "SIZE:MTIME".
+inline constexpr char kMatch[] = "match";
 inline constexpr char kMknod[] = "mknod";      // creates a node for /dev/kmsg, opens it and removes it
 inline constexpr char kSetuid[] = "setuid";    // creates an empty file with the setuid bit
 inline constexpr char kRemount[] = "remount";  // makes a bind mount writable

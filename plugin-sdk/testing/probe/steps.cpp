@@ -112,6 +112,15 @@ void find_step(const char* host_path) {
     });
 }
 
+// An image may have a file of the same name, so the host has to compare them. The content stays unread.
+void match_step(const char* host_path) {
+    for (const char* tail = host_path; tail; tail = std::strchr(tail + 1, '/'))
+        below_each_mount(tail, [](const char* path) {
+            if (struct stat file{}; ::access(path, R_OK) == 0 && ::stat(path, &file) == 0)
+                report(kMatch, path, Number().add(file.st_size).add(":").add(file.st_mtime).c_str());
+        });
+}
+
 void name_step(const char* name) {
     ::prctl(PR_SET_NAME, name, 0UL, 0UL, 0UL);
 }
@@ -125,7 +134,8 @@ void run_step(const char* step, const char* argument) {
     } kSteps[] = {{kRead, read_step},     {kWrite, write_step},     {kOpen, open_step},
                   {kCreate, create_step}, {kScatter, scatter_step}, {kFind, find_step},
                   {kMknod, mknod_step},   {kNode, node_step},       {kDenied, denied_step},
-                  {kSetuid, setuid_step}, {kRemount, remount_step}, {kName, name_step}};
+                  {kSetuid, setuid_step}, {kRemount, remount_step}, {kMatch, match_step},
+                  {kName, name_step}};
     for (const auto& known : kSteps)
         if (std::strcmp(step, known.name) == 0) known.run(argument);
 }
