@@ -169,6 +169,10 @@ const std::vector<std::vector<std::string_view>> kInterruptions = {
     {"power-off node", "wait s=40", "boot node"},
 };
 
+bool uses_chips(const JobFeature& feature) {
+    return feature.settings.starts_with("chip");
+}
+
 class Generator {
  public:
     explicit Generator(uint64_t seed) : seed_(seed), random_(seed) {
@@ -187,6 +191,7 @@ class Generator {
             if (steps[0] == "scale job count=5") features_.push_back({"s", "memory=700|1500"});
             if (steps[0].starts_with("break-node")) features_.push_back({"b", "reschedules=2"});
         }
+        if (has_teams_) std::erase_if(features_, uses_chips);  // the teams' checks know only GPUs
         if (routine_) operations_.insert(operations_.end(), kRoutineWork.begin(), kRoutineWork.end());
         if (has_teams_) operations_.insert(operations_.end(), kTeamWork.begin(), kTeamWork.end());
         if (training_) operations_.insert(operations_.end(), kInterruptions.begin(), kInterruptions.end());
@@ -203,8 +208,7 @@ class Generator {
         const auto fails_server = [](const auto& steps) { return steps[0] == "kill-leader"; };
         if (std::ranges::any_of(operations_, fails_server) && pick(4) == 0)
             scenario[0].settings["servers"] = "3";
-        const auto uses_chips = [](const JobFeature& one) { return one.settings.starts_with("chip"); };
-        if (!has_teams_ && std::ranges::any_of(features_, uses_chips))
+        if (std::ranges::any_of(features_, uses_chips))
             scenario[0].settings.merge(choose("cluster chips").settings);
         if (has_teams_) add_teams(scenario);
         if (routine_ && pick(3) == 0) {
