@@ -175,6 +175,18 @@ model::DeviceStats to_model(const sdk::DeviceStats& in) {
     return out;
 }
 
+bool fails_its_tasks(const sdk::Device& device) {
+    return !device.healthy && !device.draining;
+}
+
+const sdk::Device* find_failed_part(const ReportedDevices& reported, const ReportedDevices::Entry& whole) {
+    for (const auto& other : reported.list().all()) {
+        if (other.parent != whole.device->id || other.plugin != whole.source->name()) continue;
+        if (const auto* part = reported.find(other)->device; fails_its_tasks(*part)) return part;
+    }
+    return nullptr;
+}
+
 bool has_device(const sdk::DeviceGroup& group, const std::string& id) {
     return std::ranges::count(group.devices, id, &sdk::Device::id) > 0;
 }
@@ -266,8 +278,11 @@ std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) 
         const auto held = model::identity_of(given, i);
         const auto name = fmt::format("{}[{}]", held.group, held.id);
         if (const auto* entry = reported.find(held)) {
-            if (entry->device->healthy || entry->device->draining) continue;
-            return fmt::format("{}: {}", name, entry->device->health_description);
+            if (fails_its_tasks(*entry->device))
+                return fmt::format("{}: {}", name, entry->device->health_description);
+            if (const auto* part = find_failed_part(reported, *entry))
+                return fmt::format("{}: {}: {}", name, part->id, part->health_description);
+            continue;
         }
         for (const auto& other : reported.list().all())
             if (other.vendor == held.vendor && model::is_same_card(other, held))

@@ -147,6 +147,13 @@ TEST_F(DeviceManagerTest, ADeviceWithoutAnAddressIsFollowedThroughARename) {
     EXPECT_EQ(manager_.trouble(allocated), "");
 }
 
+TEST_F(DeviceManagerTest, ABrokenPartFailsTheTaskOfItsParent) {
+    auto group = acme();
+    group.devices[1].parent = "0";
+    a_->set({group});
+    EXPECT_EQ(manager_.trouble(given("x1", "0")), "acme/gpu/x1[0]: 1: too hot");
+}
+
 TEST_F(DeviceManagerTest, ClearingExplainsThatAPluginRecordsNoFaults) {
     b_->set({acme()});
     EXPECT_TRUE(

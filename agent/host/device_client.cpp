@@ -11,6 +11,26 @@
 #include "model/node_faults.h"
 
 namespace drover::agent {
+namespace {
+
+// A plugin may report a fault only for the device as a whole.
+void pass_faults_to_parts(std::vector<sdk::DeviceGroup>& groups) {
+    std::map<std::string, sdk::Device> faulty;
+    for (const auto& group : groups)
+        for (const auto& device : group.devices)
+            if (!device.healthy) faulty.emplace(device.id, device);
+    for (auto& group : groups)
+        for (auto& part : group.devices) {
+            const auto parent = faulty.find(part.parent);
+            if (parent == faulty.end() || !part.healthy) continue;
+            part.healthy = false;
+            part.health_description = fmt::format("{}: {}", part.parent, parent->second.health_description);
+            part.draining = parent->second.draining;
+            part.evacuate = parent->second.evacuate;
+        }
+}
+
+}  // namespace
 
 DeviceClient::DeviceClient(std::string name, std::string inventory_file, boost::asio::io_context& io,
                            std::function<void()> changed, int64_t stats_age_max_ns)
@@ -60,10 +80,18 @@ void DeviceClient::set_groups(std::vector<sdk::DeviceGroup> groups) {
     changed_();
 }
 
-void DeviceClient::report(const std::vector<sdk::DeviceGroup>* found, const std::string& config) {
+void DeviceClient::report(const std::vector<sdk::DeviceGroup>* found, const std::string& config,
+                          const std::string& why_none) {
     const std::lock_guard lock(inventory_mutex_);
     if (!found) inventory_.begin_reports();
-    set_groups(inventory_.complete(found ? *found : DeviceInventory::Groups(), config));
+    auto groups = inventory_.complete(found ? *found : DeviceInventory::Groups(), config);
+    pass_faults_to_parts(groups);
+    if (!why_none.empty())
+        for (auto& group : groups)
+            for (auto& device : group.devices)
+                device.health_description = fmt::format(
+                    "the device is no longer present, and its plugin keeps looking: {}", why_none);
+    set_groups(std::move(groups));
 }
 
 bool DeviceClient::forget_missing(const std::string& device_id) {

@@ -31,7 +31,8 @@ class DeviceClient : public DeviceSource {
     void set_groups(std::vector<sdk::DeviceGroup> groups);  // replaces all
     // Like set_groups(), but keeps expected devices as unhealthy. Null means that the plugin cannot enumerate
     // any, which fails no task.
-    void report(const std::vector<sdk::DeviceGroup>* found, const std::string& config);
+    void report(const std::vector<sdk::DeviceGroup>* found, const std::string& config,
+                const std::string& why_none = "");
     void add_stats(std::vector<sdk::DeviceGroupStats> stats);
     // What is known stays, but nothing of it may be given out.
     void set_unhealthy(const std::string& reason);

@@ -72,8 +72,9 @@ TEST_F(ExpectedDevices, TakeTheStateOfAPlaceholder) {
         const auto groups =
             inventory_->complete({{"acme", "gpu", "unknown", {placeholder}, {}, {}}}, config_);
         ASSERT_EQ(groups.size(), 1u);
-        EXPECT_EQ(groups[0].devices,
-                  (std::vector<sdk::Device>{{"known", false, "timeout", "0000:01:00.0", {}, {}, draining}}));
+        sdk::Device missing{"known", false, "timeout", "0000:01:00.0", {}, {}, draining};
+        missing.state = sdk::DeviceState::Absent;
+        EXPECT_EQ(groups[0].devices, std::vector{missing});
     }
 }
 

@@ -84,7 +84,7 @@ int64_t PluginSupervisor::no_devices_delay_ns() {
 
 // The plugin need not run until it is asked again. Its vendor's driver may be loaded or installed later.
 void PluginSupervisor::no_devices(const std::string& why, Retry retry) {
-    devices_->report(nullptr, device_config_id(spec_));
+    devices_->report(nullptr, device_config_id(spec_), retry == Retry::Yes ? valid_utf8(why) : "");
     if (no_devices_since_ns_ == 0) {
         no_devices_since_ns_ = mono_now();
         log::info(kDeviceLog, "shutting down a device plugin that has no devices",

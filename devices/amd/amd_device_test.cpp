@@ -81,7 +81,9 @@ TEST_F(Amd, EachPartitionIsADevice) {
     EXPECT_EQ(groups[0].sharing.memory_mb, 196592 / 4);
     ASSERT_EQ(groups[0].devices.size(), 4u);
     const std::string id = "GPU-0000000000000001-p2";
-    EXPECT_EQ(groups[0].devices[2], (sdk::Device{id, true, "", "0000:1b:00.0"}));
+    sdk::Device partition{id, true, "", "0000:1b:00.0"};
+    partition.parent = "GPU-0000000000000001";
+    EXPECT_EQ(groups[0].devices[2], partition);
     const auto reserved = device_.reserve({id}).value();
     EXPECT_EQ(reserved.devices.at(1).task_path, "/dev/dri/renderD130");
     EXPECT_TRUE(reserved.env.empty());

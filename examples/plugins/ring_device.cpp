@@ -2,6 +2,7 @@
 // ring: a device plugin for an accelerator whose chips are linked in a ring, and have cores. A task gets
 // connected chips, or single cores. The hardware is a directory, as in sysfs: each chip has a subdirectory
 // chipN with the files `busy_percent` and `memory_used_mb`, and `fault` while it is broken.
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -24,14 +25,14 @@ struct Config {  // the agent's `plugin` block
     std::string directory = "/sys/class/ring";
 };
 
-// [job-config]
+// [settings]
 struct JobConfig {  // the `config` block in a job's `device` block
     int64_t clock_percent = 100;
 };
 sdk::Schema<JobConfig> job_schema() {
     return sdk::Schema<JobConfig>().optional("clock_percent", &JobConfig::clock_percent);
 }
-// [/job-config]
+// [/settings]
 
 std::string chip_id(int chip) {
     return "chip" + std::to_string(chip);
@@ -74,10 +75,7 @@ class RingPlugin final : public sdk::DevicePlugin {
             std::getline(std::ifstream(directory_ / device.id / "fault"), device.health_description);
             device.healthy = device.health_description.empty();
             for (int core = 0; core < kCoresPerChip; ++core)
-                cores.devices.push_back({.id = core_id(chip, core),
-                                         .healthy = device.healthy,
-                                         .health_description = device.health_description,
-                                         .parent = device.id});
+                cores.devices.push_back({.id = core_id(chip, core), .parent = device.id});
             const int ring_size = present.back() + 1;
             for (const int peer : {(chip + 1) % ring_size, (chip + ring_size - 1) % ring_size})
                 if (peer != chip && std::ranges::count(present, peer) > 0) device.links[chip_id(peer)] = 1;

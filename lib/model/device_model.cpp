@@ -20,10 +20,12 @@ bool is_in_same_group(const DeviceIdentity& a, const DeviceIdentity& b) {
     return a.id == b.id && a.group == b.group;
 }
 
-// An ID means nothing outside its plugin, so a record that names no plugin also needs the address.
+// An ID means nothing outside its plugin. Where that is not named, a class promises unique IDs, or the
+// address decides.
 bool is_renamed(const DeviceIdentity& a, const DeviceIdentity& b) {
     const bool names_plugins = !a.plugin.empty() && !b.plugin.empty();
-    return a.id == b.id && has_same_source(a, b) && (names_plugins || has_same_address(a, b));
+    return a.id == b.id && has_same_source(a, b) &&
+           (names_plugins || (a.has_class && b.has_class) || has_same_address(a, b));
 }
 
 bool is_parent_and_part(const DeviceIdentity& a, const DeviceIdentity& b) {
@@ -65,6 +67,15 @@ bool is_last_resort(const Node& node, const NodeDeviceResource& group) {
     return std::ranges::any_of(group.instances(), [&](const NodeDevice& device) {
         return devices_at_address(node, device.locality().pci_bus_id()) > 1;
     });
+}
+
+const NodeDeviceResource* parent_group(const Node& node, const NodeDeviceResource& parts) {
+    if (parts.instances().empty() || parts.instances(0).parent().empty()) return nullptr;
+    for (const auto& group : node.node_resources().devices())
+        if (&group != &parts && group.plugin() == parts.plugin() &&
+            std::ranges::count(group.instances(), parts.instances(0).parent(), &NodeDevice::id) > 0)
+            return &group;
+    return nullptr;
 }
 
 std::string requested_type(const RequestedDevice& request) {

@@ -30,6 +30,9 @@ bool may_share_between_namespaces(const NodeDeviceResource& group);
 // Returns true for parts of a card, and for other devices that a plain request should get last.
 bool is_last_resort(const Node& node, const NodeDeviceResource& group);
 
+// Returns the node's group that has the parents of `parts`, or null.
+const NodeDeviceResource* parent_group(const Node& node, const NodeDeviceResource& parts);
+
 // Returns "vendor/type/name".
 template <class Group>
 std::string group_name(const Group& group) {

@@ -58,8 +58,8 @@ Status RootGuard::check_environment(const std::string& command, const std::vecto
 Error RootGuard::refusal(std::string_view what) const {
     return make_error(
         Code::PermissionDenied,
-        "the driver would {}, and the isolation level {} forbids that. Its author should derive "
-        "it from sdk::RuntimeDriver, or run the process as sdk::task_user()",
+        "the driver would {}, and the isolation level {} forbids that. Its author should pass the "
+        "job's input only to the payload of an sdk::RuntimeDriver, or run the process as sdk::task_user()",
         what, isolation_name(level_));
 }
 

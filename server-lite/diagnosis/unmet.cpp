@@ -138,7 +138,8 @@ std::string device_problem(const State& state, const model::RequestedDevice& req
             named = named || device_named(request, device);
             if (incomparable.empty() && device_named(request, device))
                 incomparable = incomparable_constraint(request, device);
-            if (!share_of(option, device, device_memory_mb(device))) continue;
+            if (!share_of(option, device, device_memory_mb(device), model::parent_group(*node, device)))
+                continue;
             const auto count = static_cast<size_t>(device.instances_size());
             if (count > most) most = count, most_name = model::group_name(device);
             if (count < device_count(request)) continue;

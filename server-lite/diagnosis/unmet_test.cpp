@@ -114,6 +114,14 @@ TEST_F(UnmetTest, PlacementExplainsAnUnhealthyDriverUnderNomadsLabel) {
     EXPECT_EQ(metric.shortages(0).found(0), "unhealthy: cgroups are not mounted");
 }
 
+TEST_F(UnmetTest, NamesTheSizesOfValidSets) {
+    auto& both = *node_.mutable_node_resources()->mutable_devices(0)->mutable_valid_sets()->add_listed();
+    for (const char* id : {"0", "1"}) both.add_values(id);
+    device("gpu").set_count(1);
+    EXPECT_EQ(note(),
+              R"(group "g": task "t": requests 1 of device "gpu", but acme/gpu/x1 works only in sets of 2)");
+}
+
 TEST_F(UnmetTest, ExplainsUnsatisfiableDeviceRequests) {
     auto& request = device("gpu");
     request.set_count(3);

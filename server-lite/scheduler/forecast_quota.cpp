@@ -103,7 +103,7 @@ bool fits_beside_guarantees(const State& state, const model::Job& job, const Quo
         capacity.sum.add(entry.available);
         capacity.cores += resources.cpu().total_cpu_cores();
         for (const auto& group : entry.hardware->groups)
-            if (const auto& info = *group.info; !group.has_listed_parents)
+            if (const auto& info = *group.info; group.parents == nullptr)
                 capacity.devices[{info.vendor(), info.type(), info.name()}] +=
                     info.instances_size() * kDeviceParts;
     }

@@ -49,20 +49,12 @@ std::string_view failed_adapter(const model::Node& node) {
     return first.empty() ? first : first.substr(model::kRdmaAdapterPrefix.size());
 }
 
-// A node that offers a chip and its cores has one model.
-bool has_listed_parent(const model::Node& node, const model::NodeDeviceResource& parts) {
-    if (parts.instances().empty() || parts.instances(0).parent().empty()) return false;
-    return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
-        return std::ranges::count(group.instances(), parts.instances(0).parent(), &model::NodeDevice::id) > 0;
-    });
-}
-
 std::string offered_models(const model::Node& node, const model::RequestedDevice& request) {
     const auto& devices = node.node_resources().devices();
     std::set<std::string_view> models;
     for (const auto& device : devices)
         if (model::is_accelerator(device) && (devices.size() == 1 || device_matches(request, device)) &&
-            !has_listed_parent(node, device))
+            model::parent_group(node, device) == nullptr)
             models.insert(device.name());
     return fmt::format("{}", fmt::join(models, ","));
 }

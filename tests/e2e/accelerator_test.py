@@ -77,16 +77,18 @@ class Accelerator(unittest.TestCase):
         self.wait_for_output(r"pair .* 2 ", "queue")
         self.wait_for_output(r"example/npu/r1 +2 +2 .*\nexample/npu/r1-core +5 +3 ", "node", "gpus")
         self.wait_for_output(r"GPU %.*\n(.*\n)*.*third.* 40 +512 MiB/32 GiB", "top", "-once")
-        self.wait_for_output(r"npu:r1:4", "slurm", "sinfo", "-o", "%G")
+        self.wait_for_output(r"npu:r1:4\s", "slurm", "sinfo", "-o", "%G")
         self.agent.cli("job", "stop", "-detach", "third")
         self.assertRegex(self.output("pair"), r"^chip(1,chip2|2,chip3) at 100$")
 
     def test_requests_that_cannot_work(self) -> None:
         refused = self.agent.cli("job", "run", self.job_file("typo", more="config { clock = 80 }"), ok=False)
         self.assertRegex(refused.stderr, r'(?s)invalid config for device "example/npu/r1".*clock')
+        doctor = self.agent.cli("doctor", "-gpus", "-config", self.agent.config, ok=False, timeout=300)
+        self.assertRegex(doctor.stdout, r"chip0 \(r1\) under exec")
         for chip in ("chip1", "chip3"):
             (self.chips / chip / "fault").write_text("too hot\n")
-        self.wait_for_output(r"example/npu/r1 +2 +0 +2 ", "node", "gpus")
+        self.wait_for_output(r"example/npu/r1 +2 +0 +2 .*\nexample/npu/r1-core +4 +0 +4 ", "node", "gpus")
         self.wait_for_output("no valid set", "job", "plan", self.job_file("pair", count=2))
 
     def test_a_kernel_driver_that_loads_late(self) -> None:
@@ -97,6 +99,8 @@ class Accelerator(unittest.TestCase):
         hidden = self.chips.rename(self.chips.with_name("hidden"))
         self.agent.start()
         wait_for("absent chips", lambda: self.devices()["chip0"].get("State") == "absent")
+        problems = self.agent.cli("health", ok=False).stdout
+        self.assertEqual(problems.count("the kernel driver is not loaded"), 4, problems)
         hidden.rename(self.chips)
         wait_for("the chips", lambda: all(one["Healthy"] for one in self.devices().values()))
         self.agent.wait_processes("^sleep 3600", 1)

@@ -204,7 +204,7 @@ class SharedAcceleratorCluster(SharedGpuCluster):
     def run_as_alice(self) -> None:
         super().run_as_alice()
         self.assertEqual(self.shell("alice slurm srun --gres=npu:r1:1 printenv RING_VISIBLE_DEVICES"), "chip0\n")
-        self.assertIn("a device type of this cluster: gpu, npu",
+        self.assertIn("a device type of this cluster: npu",
                       self.shell("alice slurm sbatch --gres=lscratch:1 --wrap=true 2>&1 || true"))
 
 

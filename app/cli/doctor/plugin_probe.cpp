@@ -9,6 +9,7 @@
 
 #include "agent/common/client_config.h"
 #include "agent/host/discover.h"
+#include "agent/host/plugin_status.h"
 #include "cgroup/services.h"
 #include "cli/doctor/deferred_signals.h"
 #include "cli/doctor/gpu_checks.h"
@@ -88,11 +89,24 @@ Status with_plugins(const agent::PluginHostOptions& options,
     return started ? Status() : started.error();
 }
 
-Status try_plugins(const Host& host, const agent::PluginHostOptions& options, PluginProbe& probe,
-                   Report& report) {
+// Adds the installed plugins. The host refuses the drivers among them before it configures them.
+agent::PluginHostOptions with_external_devices(agent::PluginHostOptions options,
+                                               const std::string& plugin_dir,
+                                               const std::vector<agent::FoundPlugin>& found) {
+    options.plugin_dir = plugin_dir;
+    for (const auto& plugin : found)
+        if (!plugin.bundled && plugin.block) options.blocks.push_back(without_state_dir(*plugin.block));
+    for (const char* driver : {"exec", "oci"})
+        if (!agent::check_driver_enabled(options, driver)) options.driver_denylist.emplace_back(driver);
+    options.driver_allowlist = {"exec", "oci"};
+    return options;
+}
+
+Status try_plugins(const Host& host, const agent::PluginHostOptions& options,
+                   const agent::PluginHostOptions& for_devices, PluginProbe& probe, Report& report) {
     if (host.tries_gpus && !host.root) report.needs_root("gpus", "trial tasks need root");
     if (host.tries_gpus && host.root)
-        DROVER_CHECK(with_plugins(with_private_images(options),
+        DROVER_CHECK(with_plugins(with_private_images(for_devices),
                                   [&](auto& plugins) { try_gpus(host, plugins, options, report); }));
     return with_plugins(options, [&](agent::PluginHost& plugins) {
         probe.plugins = plugins.plugins();
@@ -148,7 +162,8 @@ Result<PluginProbe> probe_plugins(const Host& host, Report& report) {
         probe.cgroup_refusal = cgroup::refusal(group);
     }
     options.cgroup_parent = probe.cgroup_refusal ? "" : group;
-    const auto collected = try_plugins(host, options, probe, report);
+    const auto collected =
+        try_plugins(host, options, with_external_devices(options, plugin_dir, found.plugins), probe, report);
     if (const auto made = cgroup::Cgroup::open(options.cgroup_parent))
         for (const auto& file : cgroup::cgconfig_files())
             if (read_file(file).value_or("").find(config.client().cgroup_parent()) != std::string::npos)

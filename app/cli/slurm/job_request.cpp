@@ -141,13 +141,15 @@ Status check_generic_resources(const Options& options, JobRequest& job) {
     if (job.spec.devices.empty()) return {};
     const auto nodes = get_list<model::NodeListStub>(job.client, "/v1/nodes", {{"resources", "true"}});
     if (!nodes) return {};
-    std::set<std::string> types = {std::string(model::kGpuType)};
+    std::set<std::string> types;
     for (const auto& node : *nodes)
         for (const auto& group : node.node_resources().devices()) types.insert(group.type());
     for (const auto& device : job.spec.devices)
         if (!types.contains(device.name))
-            return options.invalid("gres",
-                                   fmt::format("a device type of this cluster: {}", fmt::join(types, ", ")));
+            return options.invalid(
+                "gres",
+                fmt::format("a device type of this cluster: {}",
+                            types.empty() ? "there is none" : join({types.begin(), types.end()}, ", ")));
     return {};
 }
 

@@ -48,9 +48,10 @@ std::pair<const char*, std::string> describe_plugin_problem(const ReportedProble
         case ReportedProblem::STATISTICS_STALE:
             return {
                 "device-statistics-stale",
-                fmt::format("Plugin {} has stopped reporting the usage of its devices. To restart it, run "
-                            "`drover plugin restart`.",
-                            plugin)};
+                fmt::format(
+                    "Plugin {0} has stopped reporting the usage of its devices. To restart it, run on the "
+                    "node: drover plugin restart {0}",
+                    plugin)};
         default:
             return {nullptr, ""};
     }

@@ -185,6 +185,16 @@ void add_volume_problems(const State& state, const model::Node& node,
                         fmt::format("Host volume {:?}: {}", name, fault));
 }
 
+bool shares_parents_fault(const model::Node& node, const model::NodeDevice& part) {
+    const auto is_faulty_parent = [&](const model::NodeDevice& one) {
+        return one.id() == part.parent() && !one.healthy();
+    };
+    return !part.parent().empty() &&
+           std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
+               return std::ranges::any_of(group.instances(), is_faulty_parent);
+           });
+}
+
 void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
     for (const auto& [key, value] : node.attributes())
         if (key.starts_with(model::kRdmaAdapterPrefix) && value == "down")
@@ -196,7 +206,7 @@ void add_device_problems(const model::Node& node, const ProblemSubject& subject)
         for (const auto& device : group.instances())
             if (device.health_description().ends_with(model::kInMaintenance))
                 released = device.health_description();
-            else if (!device.healthy())
+            else if (!device.healthy() && !shares_parents_fault(node, device))
                 subject.add("device-unhealthy", kSeverityCritical,
                             fmt::format("{} ({} {})",
                                         device.health_description().empty() ? "Unhealthy"

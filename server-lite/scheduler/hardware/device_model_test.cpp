@@ -52,7 +52,7 @@ class ChipRing : public ::testing::Test {
     std::string take(const std::string& name, uint64_t count, const std::string& ns = "team") {
         model::TaskGroup group;
         auto& wanted = *group.add_tasks()->mutable_resources()->add_devices();
-        wanted.set_name("acme/npu/" + name);
+        wanted.set_name(name == "npu" ? name : "acme/npu/" + name);
         wanted.set_count(count);
         auto request = HardwareRequest::of(group);
         request.tenant = {ns, true};
@@ -115,6 +115,13 @@ TEST_F(ChipRing, AChipAndItsCoresExcludeEachOther) {
     give_back(0);
     EXPECT_EQ(take("chip", 1), "0");
     EXPECT_EQ(refusal(core), "device oversubscribed");
+}
+
+TEST_F(ChipRing, ARequestForTheTypeMeansWholeChips) {
+    EXPECT_EQ(take("npu", 9), "");
+    EXPECT_EQ(take("core", 1), "0a");
+    EXPECT_EQ(take("npu", 7), "1,2,3,4,5,6,7");
+    EXPECT_EQ(take("npu", 1), "");
 }
 
 TEST_F(ChipRing, CoresFillAChipBeforeTheyTakeAnother) {

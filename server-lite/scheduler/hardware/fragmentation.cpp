@@ -49,8 +49,8 @@ const Fragmentation::Demand& Fragmentation::demand_for(const Hardware::Group& gr
     double gpus = 0, cpu = 0, memory_mb = 0;
     for (const auto& one : classes_) {
         const int64_t samples = one->samples;
-        const auto share =
-            share_of({&one->device, one->device_memory_mb / samples}, *group.info, group.memory_mb);
+        const auto share = share_of({&one->device, one->device_memory_mb / samples}, *group.info,
+                                    group.memory_mb, group.parents);
         if (!share) continue;
         const size_t count = device_count(one->device);
         demand.shapes.push_back({device_parts(*share), kDeviceParts / device_parts(*share), count,

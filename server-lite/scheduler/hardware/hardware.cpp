@@ -48,13 +48,13 @@ void resolve_relatives(Hardware& hardware) {
         device.resetting =
             device.resetting || hardware.devices[other].info->state() == model::kDeviceResetting;
     };
-    for (auto& group : hardware.groups)
+    for (const auto& group : hardware.groups)
         for (size_t at = group.first; at < group.end; ++at) {
             const auto parent = by_id.find({group.info->plugin(), hardware.devices[at].info->parent()});
             if (parent == by_id.end() || parent->second == at) continue;
             relate(at, parent->second);
             relate(parent->second, at);
-            hardware.has_relatives = group.has_listed_parents = true;
+            hardware.has_relatives = true;
         }
 }
 
@@ -93,6 +93,8 @@ void add_devices(const model::Node& node, int only_numa, Hardware& out) {
         out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group),
                               !model::is_last_resort(node, group), model::is_accelerator(group),
                               device_model_hash(group)});
+        if (auto& added = out.groups.back(); (added.parents = model::parent_group(node, group)) != nullptr)
+            boost::hash_combine(added.model_hash, device_model_hash(*added.parents));
         if (!group.has_valid_sets()) continue;
         out.groups.back().valid_sets.emplace(group, first);
         out.has_valid_sets = true;

@@ -39,11 +39,11 @@ struct Hardware {
         bool whole_cards;   // see model::is_last_resort()
         bool accelerator;
         size_t model_hash;  // equal for groups with the same name, attributes and sharing settings
-        bool has_listed_parents = false;
+        const model::NodeDeviceResource* parents = nullptr;  // see model::parent_group()
         std::optional<ValidSets> valid_sets = {};
 
         // Parts are left out where their parents count, since both are the same capacity.
-        bool is_accelerator_capacity() const { return accelerator && !has_listed_parents; }
+        bool is_accelerator_capacity() const { return accelerator && parents == nullptr; }
     };
     struct NumaNode {
         int id;

@@ -345,7 +345,7 @@ void record_device_model(const Hardware& hardware, const HardwareOffer::Devices&
 
 std::optional<double> HardwareRequest::Option::share_in(const Hardware::Group& group) const {
     if (const auto known = shares.find(group.model_hash); known != shares.end()) return known->second;
-    const auto share = share_of(*this, *group.info, group.memory_mb);
+    const auto share = share_of(*this, *group.info, group.memory_mb, group.parents);
     if (!picks_instances(*request)) shares.emplace(group.model_hash, share);
     return share;
 }
@@ -392,8 +392,10 @@ HardwareRequest HardwareRequest::devices_of(const model::TaskGroup& group) {
 }
 
 std::optional<double> share_of(const HardwareRequest::Option& option, const model::NodeDeviceResource& group,
-                               int64_t memory_mb) {
+                               int64_t memory_mb, const model::NodeDeviceResource* parents) {
     if (!device_matches(*option.request, group)) return std::nullopt;
+    const bool is_plain = option.memory_mb == 0 && option.request->affinities().empty();
+    if (parents != nullptr && is_plain && device_matches(*option.request, *parents)) return std::nullopt;
     if (option.request->has_config() && group.config_schema().empty()) return std::nullopt;
     const auto& sharing = group.sharing();
     const int64_t replicas = std::max<int64_t>(1, sharing.replicas());

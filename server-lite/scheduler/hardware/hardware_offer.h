@@ -90,8 +90,9 @@ std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Ha
                                             const RemainderCost& cost = {});
 
 // Returns the fraction of each device in `group` that the request `option` needs, or 0 if it needs whole
-// devices. Returns nullopt if the group's devices do not match the request.
+// devices. Returns nullopt if the group's devices do not match the request. A request that also matches their
+// `parents` means whole devices, unless it states a size or a preference.
 std::optional<double> share_of(const HardwareRequest::Option& option, const model::NodeDeviceResource& group,
-                               int64_t memory_mb);
+                               int64_t memory_mb, const model::NodeDeviceResource* parents);
 
 }  // namespace drover::server

@@ -159,7 +159,7 @@ bool keep_eligible_devices(const Hardware& hardware, const Hardware::Group& grou
     // Without valid sets, choose_devices() packs the shares.
     const bool fits = (group.valid_sets && reduce_without(is_unused)) ||
                       (hardware.has_resetting && reduce_without(is_resetting)) || reduce(candidates);
-    if (fits && group.has_listed_parents) keep_fewest_parents(hardware, free_parts, candidates, count);
+    if (fits && group.parents != nullptr) keep_fewest_parents(hardware, free_parts, candidates, count);
     return fits;
 }
 

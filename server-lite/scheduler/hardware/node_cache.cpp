@@ -33,22 +33,17 @@ std::string kind_key(const model::Node& node, const Hardware& hardware) {
     return key;
 }
 
-// A part whose parent has another type is no fraction of anything that a limit on its own type counts.
-bool has_parent_of_other_type(const model::Node& node, const model::NodeDeviceResource& own,
-                              const model::NodeDevice& part) {
-    return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
-        return group.plugin() == own.plugin() && group.type() != own.type() &&
-               std::ranges::count(group.instances(), part.parent(), &model::NodeDevice::id) > 0;
-    });
-}
-
 void add_accelerators(const model::Node& node, NodeCache& cache) {
     for (const auto& group : node.node_resources().devices()) {
         if (!model::is_accelerator(group) || group.instances().empty()) continue;
         cache.accelerator_types.insert(group.type());
         int& fewest = cache.gpus_per_card.try_emplace({group.vendor(), group.type(), group.name()}, INT_MAX)
                           .first->second;
-        if (has_parent_of_other_type(node, group, group.instances(0))) fewest = 1;
+        // A part whose parent has another type is no fraction of anything that a limit on its own type
+        // counts.
+        if (const auto* parents = model::parent_group(node, group);
+            parents != nullptr && parents->type() != group.type())
+            fewest = 1;
         for (const auto& device : group.instances())
             if (fewest > 1)
                 fewest = std::min(fewest, model::parts_of_card(node, model::identity_of(group, device)));

@@ -42,7 +42,8 @@ LeastDevices least_for_request(const QuotaDemand& demand, const HardwareRequest:
     const auto consider = [&](const model::Node& node) {
         for (const auto& devices : node.node_resources().devices())
             for (const auto& option : request.options) {
-                const auto share = share_of(option, devices, device_memory_mb(devices));
+                const auto share =
+                    share_of(option, devices, device_memory_mb(devices), model::parent_group(node, devices));
                 if (!share) continue;
                 const DeviceModel kind{devices.vendor(), devices.type(), devices.name()};
                 const uint64_t width = device_count(*option.request);
