@@ -12,6 +12,24 @@ namespace drover::agent {
 namespace {
 
 constexpr int64_t kWholeResource = 1'000'000'000;
+constexpr int64_t kUnused = 0;  // a claim that takes nothing, but needs the resource to be free
+
+// The plugin and ID identify a device even if its model is renamed. A device and its parts exclude each
+// other.
+void claim_by_identity(const model::AllocatedDeviceResource& given, int index, int64_t parts,
+                       std::map<std::string, int64_t>& claims) {
+    const auto name = [&](const std::string& id) {
+        return fmt::format("the device {} of {}", id, given.plugin());
+    };
+    const auto& id = given.device_ids(index);
+    claims[name(id)] = std::min(claims[name(id)] + parts, kWholeResource);
+    if (index >= given.parents_size() || given.parents(index).empty()) {
+        claims.try_emplace("a part of " + name(id), kUnused);
+        return;
+    }
+    claims["a part of " + name(given.parents(index))] = 1;
+    claims.try_emplace(name(given.parents(index)), kUnused);
+}
 
 // Shares are rounded down, so that three thirds fit.
 std::map<std::string, int64_t> exclusive_claims(const model::Allocation& alloc) {
@@ -27,11 +45,17 @@ std::map<std::string, int64_t> exclusive_claims(const model::Allocation& alloc) 
         for (const auto core : task.cpu().reserved_cores())
             claim(fmt::format("core {}", core), kWholeResource);
         for (const auto& device : task.devices())
-            for (const auto& id : device.device_ids())
-                claim(fmt::format("device {}/{}/{} {}", device.vendor(), device.type(), device.name(), id),
-                      device.share() > 0 && device.share() < 1
-                          ? static_cast<int64_t>(device.share() * kWholeResource)
-                          : kWholeResource);
+            for (int i = 0; i < device.device_ids_size(); ++i) {
+                const bool is_share = device.share() > 0 && device.share() < 1;
+                const int64_t parts =
+                    is_share ? std::max<int64_t>(1, static_cast<int64_t>(device.share() * kWholeResource))
+                             : kWholeResource;
+                claim(fmt::format("device {}/{}/{} {}", device.vendor(), device.type(), device.name(),
+                                  device.device_ids(i)),
+                      parts);
+                // Without a class, an ID may name different devices in two groups.
+                if (!device.device_class().empty()) claim_by_identity(device, i, parts, claims);
+            }
     }
     for (const auto& [name, volume] : alloc.volumes())
         if (volume.writes()) claim("volume " + volume.id(), volume.alone() ? kWholeResource : 1);
@@ -147,9 +171,11 @@ void StartGate::hurry_awaited(const Entry& entry, Decisions& decisions) {
 }
 
 std::string StartGate::busy_resource(const Entry& entry) const {
-    for (const auto& [name, parts] : entry.claims)
-        if (const auto held = held_.find(name); held != held_.end() && held->second + parts > kWholeResource)
+    for (const auto& [name, parts] : entry.claims) {
+        const int64_t needed = parts == kUnused ? kWholeResource : parts;
+        if (const auto held = held_.find(name); held != held_.end() && held->second + needed > kWholeResource)
             return name;
+    }
     return "";
 }
 
