@@ -172,7 +172,7 @@ Status ClientAgent::Impl::start_host() {
     const auto changed = [this] { change_node([this](model::Node& node) { apply_devices(node); }); };
     device_claims_ = std::make_shared<DeviceClaims>(io_, *store_, sources, boot_id_, changed);
     devices_ = std::make_unique<DeviceManager>(sources, *device_claims_);
-    gpus_ = std::make_unique<GpuMonitor>(*devices_);
+    gpus_ = std::make_unique<AcceleratorMonitor>(*devices_);
     node_check_ = std::make_unique<NodeCheck>(
         client_,
         [this] {

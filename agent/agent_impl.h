@@ -19,9 +19,9 @@
 #include "agent/common/host_id.h"
 #include "agent/common/shutdown_limits.h"
 #include "agent/common/strand.h"
+#include "agent/devices/accelerator_monitor.h"
 #include "agent/devices/device_claims.h"
 #include "agent/devices/device_manager.h"
-#include "agent/devices/gpu_monitor.h"
 #include "agent/devices/node_check.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -118,7 +118,7 @@ class ClientAgent::Impl {
     std::unique_ptr<PluginHost> host_;
     std::shared_ptr<DeviceClaims> device_claims_;
     std::unique_ptr<DeviceManager> devices_;
-    std::unique_ptr<GpuMonitor> gpus_;
+    std::unique_ptr<AcceleratorMonitor> gpus_;
     std::unique_ptr<NodeCheck> node_check_;
     boost::asio::steady_timer gpu_timer_{io_};
     std::unique_ptr<OpenCall> driver_changes_;

@@ -17,7 +17,7 @@ namespace drover::agent {
 class AllocNetworks;
 class CheckResults;
 class DeviceManager;
-class GpuMonitor;
+class AcceleratorMonitor;
 class VolumeMonitor;
 class NodeCheck;
 class NodeCredentials;
@@ -38,7 +38,7 @@ class NodeService : public ports::NodePort {
         double core_mhz = 0;
         std::function<std::map<std::string, std::map<std::string, std::string>>()> stats;
         const DeviceManager* devices = nullptr;
-        const GpuMonitor* gpus = nullptr;
+        const AcceleratorMonitor* gpus = nullptr;
         const NodeCheck* node_check = nullptr;
         VolumeMonitor* volumes = nullptr;
         const CheckResults* checks = nullptr;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // NodeService: takes devices out of service, and returns them.
-#include "agent/devices/gpu_monitor.h"
+#include "agent/devices/accelerator_monitor.h"
 #include "agent/devices/node_check.h"
 #include "agent/host/plugin_host.h"
 #include "agent/node_service.h"

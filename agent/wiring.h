@@ -10,7 +10,7 @@
 namespace drover::agent {
 
 class DeviceClaims;
-class GpuMonitor;
+class AcceleratorMonitor;
 class NodeCheck;
 class Prober;
 class VolumeMonitor;
@@ -42,7 +42,7 @@ struct AgentComponents {
     DeviceClaims* device_claims = nullptr;    // without it, devices are neither prepared nor released
     Prober* prober = nullptr;                 // without it, users are looked up in this process
     VolumeMonitor* volume_monitor = nullptr;  // without it, host volumes are neither checked nor prepared
-    GpuMonitor* gpus = nullptr;               // without these two, no check runs between allocations
+    AcceleratorMonitor* gpus = nullptr;       // without these two, no check runs between allocations
     NodeCheck* node_check = nullptr;
     std::string libexec_dir = {};  // these two are needed only for tasks with an `init` block
     DeviceStatsSource device_stats = {};

@@ -70,6 +70,7 @@ drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
     testing/checks_task.cpp
     testing/credentials.cpp
     testing/device_calls.cpp
+    testing/device_groups.cpp
     testing/exec_session.cpp
     testing/exit_status.cpp
     testing/host_process.cpp

@@ -69,9 +69,9 @@ bool is_last_resort(const Node& node, const NodeDeviceResource& group) {
     });
 }
 
-const NodeDeviceResource* parent_group(const Node& node, const NodeDeviceResource& parts) {
+const NodeDeviceResource* parent_group(const NodeResources& node, const NodeDeviceResource& parts) {
     if (parts.instances().empty() || parts.instances(0).parent().empty()) return nullptr;
-    for (const auto& group : node.node_resources().devices())
+    for (const auto& group : node.devices())
         if (&group != &parts && group.plugin() == parts.plugin() &&
             std::ranges::count(group.instances(), parts.instances(0).parent(), &NodeDevice::id) > 0)
             return &group;

@@ -31,7 +31,7 @@ bool may_share_between_namespaces(const NodeDeviceResource& group);
 bool is_last_resort(const Node& node, const NodeDeviceResource& group);
 
 // Returns the node's group that has the parents of `parts`, or null.
-const NodeDeviceResource* parent_group(const Node& node, const NodeDeviceResource& parts);
+const NodeDeviceResource* parent_group(const NodeResources& node, const NodeDeviceResource& parts);
 
 // Returns "vendor/type/name".
 template <class Group>

@@ -10,22 +10,13 @@
 #include <sys/wait.h>
 
 #include "base/clock.h"
+#include "base/embedded_file.h"
 #include "base/files.h"
 #include "base/hash.h"
 #include "base/launch.h"
 #include "base/sys/unix_socket.h"
 
-// The shim's binary as data of this library.
-asm(".section .rodata\n"
-    ".balign 16\n"
-    "drover_shim_begin:\n"
-    ".incbin \"" DROVER_SHIM_FILE
-    "\"\n"
-    "drover_shim_end:\n"
-    ".byte 0\n"
-    ".text\n");
-extern "C" const char drover_shim_begin[] __attribute__((visibility("hidden")));
-extern "C" const char drover_shim_end[] __attribute__((visibility("hidden")));
+DROVER_EMBEDDED_FILE(drover_shim_program, DROVER_SHIM_FILE)
 
 namespace drover::sdk {
 namespace {
@@ -80,7 +71,7 @@ bool same_file_content(const std::string& path, std::string_view bytes) {
 }  // namespace
 
 Result<std::string> materialise_shim(const std::string& state_dir) {
-    const std::string_view bytes(drover_shim_begin, static_cast<size_t>(drover_shim_end - drover_shim_begin));
+    const std::string_view bytes = drover_shim_program();
     const std::string path =
         join_path(state_dir, fmt::format(".shim-{:016x}", fnv64(bytes.data(), bytes.size())));
     if (same_file_content(path, bytes)) return path;

@@ -2,6 +2,7 @@
 // Checks how a device plugin prepares and releases devices, and reports that one has failed.
 #include "base/uuid.h"
 #include "plugin-sdk/testing/device_calls.h"
+#include "plugin-sdk/testing/device_groups.h"
 #include "plugin-sdk/testing/outside.h"
 
 namespace drover::sdk::testing {
@@ -20,18 +21,16 @@ class ClaimCalls {
     using Steps = std::function<Status(ClaimCalls&)>;
 
     static Verdict run(Bench& bench, const Steps& steps) {
-        DROVER_TRY(PluginProcess * plugin, bench.relaunch_after_kill());
-        const auto groups = DeviceFingerprint(plugin->channel()).next();
-        if (!groups && groups.error().code() != Code::Ok && groups.error().code() != Code::NotFound)
-            return Error(groups.error()).context("Fingerprint");
-        const auto ids = first_healthy_set(groups.value_or(std::vector<DeviceGroup>()));
-        if (ids.empty()) return skipped("no healthy device on this machine");
-        ClaimCalls calls(bench, ids);
-        const Status status = steps(calls);
-        (void)calls.release("");
-        if (status) return {};
-        return status.error().code() == Code::Unimplemented ? skipped("{}", status.error().message())
-                                                            : status.error();
+        return with_device_groups(bench, [&](const DeviceGroups& groups) -> Verdict {
+            const auto ids = first_healthy_set(groups);
+            if (ids.empty()) return skipped("no healthy device on this machine");
+            ClaimCalls calls(bench, ids);
+            const Status status = steps(calls);
+            (void)calls.release("");
+            if (status) return {};
+            return status.error().code() == Code::Unimplemented ? skipped("{}", status.error().message())
+                                                                : status.error();
+        });
     }
 
     Status prepare(std::string_view what) { return repeat(testing::prepare, what); }

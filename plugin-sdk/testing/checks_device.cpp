@@ -6,59 +6,46 @@
 #include "base/strings.h"
 #include "plugin-sdk/testing/bench.h"
 #include "plugin-sdk/testing/device_calls.h"
+#include "plugin-sdk/testing/device_groups.h"
 #include "plugin-sdk/testing/streams.h"
 #include "plugin-sdk/wire/device_wire.h"
 
 namespace drover::sdk::testing {
 namespace {
 
-constexpr char kNoDevice[] = "no device of this kind on this machine";
-
 std::string name_of(const std::string& vendor, const std::string& type, const std::string& name) {
     return fmt::format("{}/{}/{}", vendor, type, name);
 }
 
-// Asked of a new process: one that has told them may only tell what has changed since.
-Result<std::vector<DeviceGroup>> devices(Bench& bench) {
-    DROVER_TRY(PluginProcess * plugin, bench.relaunch_after_kill());
-    return DeviceFingerprint(plugin->channel()).next().context("the first message of Fingerprint");
-}
-
-// An orderly end without a message is how a plugin says that this machine cannot have any.
-bool has_none(const Error& error) {
-    return error.code() == Code::Cancelled || error.code() == Code::Ok;
-}
-
 Verdict device_fingerprint(Bench& bench) {
-    auto groups = devices(bench);
-    if (!groups && has_none(groups.error())) return skipped("{}", kNoDevice);
-    if (!groups) return std::move(groups).error();
-    size_t count = 0;
-    std::set<std::string> names;
-    for (const DeviceGroup& group : *groups) {
-        const std::string name = name_of(group.vendor, group.type, group.name);
-        if (group.vendor.empty() || group.type.empty() || group.name.empty())
-            return failed("group: expected vendor, type and name, found \"{}\"", name);
-        if (!names.insert(name).second) return failed("group {} is listed more than once", name);
-        std::set<std::string> ids;
-        for (const Device& device : group.devices) {
-            if (device.id.empty())
-                return failed("group {}: expected an ID for each device, found none", name);
-            if (!ids.insert(device.id).second)
-                return failed("group {}: expected unique IDs, found \"{}\" twice", name, device.id);
+    return with_device_groups(bench, [&](const DeviceGroups& groups) -> Verdict {
+        size_t count = 0;
+        std::set<std::string> names;
+        for (const DeviceGroup& group : groups) {
+            const std::string name = name_of(group.vendor, group.type, group.name);
+            if (group.vendor.empty() || group.type.empty() || group.name.empty())
+                return failed("group: expected vendor, type and name, found \"{}\"", name);
+            if (!names.insert(name).second) return failed("group {} is listed more than once", name);
+            std::set<std::string> ids;
+            for (const Device& device : group.devices) {
+                if (device.id.empty())
+                    return failed("group {}: expected an ID for each device, found none", name);
+                if (!ids.insert(device.id).second)
+                    return failed("group {}: expected unique IDs, found \"{}\" twice", name, device.id);
+            }
+            for (const auto& [key, attribute] : group.attributes)
+                if (std::holds_alternative<std::monostate>(attribute.value))
+                    return failed("group {}, attribute {}: expected a value, found none", name, key);
+            count += ids.size();
         }
-        for (const auto& [key, attribute] : group.attributes)
-            if (std::holds_alternative<std::monostate>(attribute.value))
-                return failed("group {}, attribute {}: expected a value, found none", name, key);
-        count += ids.size();
-    }
-    return passed("devices: {}, groups: {}", count, groups->size());
+        return passed("devices: {}, groups: {}", count, groups.size());
+    });
 }
 
 Verdict device_fingerprint_held(Bench& bench) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     const HeldStream seen = hold_stream(plugin->channel(), HostStream::DeviceFingerprint, kHoldNs);
-    if (seen.ended && seen.messages == 0 && has_none(*seen.ended)) return skipped("{}", kNoDevice);
+    if (seen.ended && seen.messages == 0 && reports_no_devices(*seen.ended)) return skipped("{}", kNoDevice);
     if (seen.ended)
         return failed("expected the stream to stay open (closing it removes the devices), found: {}",
                       seen.ended->message());
@@ -66,47 +53,46 @@ Verdict device_fingerprint_held(Bench& bench) {
 }
 
 Verdict reserve_each(Bench& bench) {
-    auto groups = devices(bench);
-    if (!groups && has_none(groups.error())) return skipped("{}", kNoDevice);
-    if (!groups) return std::move(groups).error();
-    DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    size_t count = 0;
-    for (const DeviceGroup& group : *groups)
-        for (const Device& device : group.devices) {
-            const auto ids = smallest_healthy_set(group, device);
-            if (ids.empty()) continue;  // no task gets it
-            auto reserved = reserve(plugin->channel(), ids);
-            if (!reserved) return std::move(reserved).error().context("Reserve of " + device.id);
-            // Pure: a host that has died asks for the same again.
-            auto again = reserve(plugin->channel(), ids);
-            if (!again) return std::move(again).error().context("Reserve of " + device.id + ", repeated");
-            if (*again != *reserved)
-                return failed("Reserve of {}, repeated: expected the same response, found a different one",
-                              device.id);
-            for (const DeviceNode& node : reserved->devices)
-                if (node.cgroup_permissions.empty() ||
-                    node.cgroup_permissions.find_first_not_of("rwm") != std::string::npos)
-                    return failed("device node {}: expected permissions of r, w and m, found \"{}\"",
-                                  node.host_path, node.cgroup_permissions);
-            ++count;
-        }
-    if (count == 0) return skipped("{}", kNoDevice);
-    return passed("devices: {}", count);
+    return with_device_groups(bench, [&](const DeviceGroups& groups) -> Verdict {
+        DROVER_TRY(PluginProcess * plugin, bench.plugin());
+        size_t count = 0;
+        for (const DeviceGroup& group : groups)
+            for (const Device& device : group.devices) {
+                const auto ids = smallest_healthy_set(group, device);
+                if (ids.empty()) continue;  // no task gets it
+                auto reserved = reserve(plugin->channel(), ids);
+                if (!reserved) return std::move(reserved).error().context("Reserve of " + device.id);
+                // Pure: a host that has died asks for the same again.
+                auto again = reserve(plugin->channel(), ids);
+                if (!again) return std::move(again).error().context("Reserve of " + device.id + ", repeated");
+                if (*again != *reserved)
+                    return failed(
+                        "Reserve of {}, repeated: expected the same response, found a different one",
+                        device.id);
+                for (const DeviceNode& node : reserved->devices)
+                    if (node.cgroup_permissions.empty() ||
+                        node.cgroup_permissions.find_first_not_of("rwm") != std::string::npos)
+                        return failed("device node {}: expected permissions of r, w and m, found \"{}\"",
+                                      node.host_path, node.cgroup_permissions);
+                ++count;
+            }
+        if (count == 0) return skipped("{}", kNoDevice);
+        return passed("devices: {}", count);
+    });
 }
 
 // `check` judges one group: how many of its devices it has looked at, or what is wrong.
 Verdict each_group(Bench& bench, std::string_view none,
                    const std::function<Result<size_t>(const DeviceGroup&)>& check) {
-    auto groups = devices(bench);
-    if (!groups && has_none(groups.error())) return skipped("{}", kNoDevice);
-    if (!groups) return std::move(groups).error();
-    size_t count = 0;
-    for (const DeviceGroup& group : *groups) {
-        DROVER_TRY(const size_t seen,
-                   check(group).context("group " + name_of(group.vendor, group.type, group.name)));
-        count += seen;
-    }
-    return count == 0 ? passed("{}", none) : passed("devices: {}", count);
+    return with_device_groups(bench, [&](const DeviceGroups& groups) -> Verdict {
+        size_t count = 0;
+        for (const DeviceGroup& group : groups) {
+            DROVER_TRY(const size_t seen,
+                       check(group).context("group " + name_of(group.vendor, group.type, group.name)));
+            count += seen;
+        }
+        return count == 0 ? passed("{}", none) : passed("devices: {}", count);
+    });
 }
 
 Verdict device_health(Bench& bench) {
@@ -174,30 +160,31 @@ Verdict reserve_unknown(Bench& bench) {
 }
 
 Verdict device_figures(Bench& bench) {
-    auto groups = devices(bench);
-    if (!groups && has_none(groups.error())) return skipped("{}", kNoDevice);
-    if (!groups) return std::move(groups).error();
-    std::set<std::string> known;
-    for (const DeviceGroup& group : *groups)
-        for (const Device& device : group.devices)
-            known.insert(name_of(group.vendor, group.type, group.name) + "/" + device.id);
-    if (known.empty()) return skipped("{}", kNoDevice);
-    DROVER_TRY(PluginProcess * plugin, bench.plugin());
-    DROVER_TRY(auto samples, device_stats(plugin->channel(), 200 * kMillisecond, 1).context("Stats"));
-    for (const DeviceGroupStats& group : samples.front())
-        for (const auto& [id, figures] : group.instances) {
-            const std::string name = name_of(group.vendor, group.type, group.name) + "/" + id;
-            if (!known.count(name))
-                return failed("expected statistics only for fingerprinted devices, found {}", name);
-            if (figures.timestamp_unix_ns <= 0) return failed("{}: expected a timestamp, found none", name);
-            if (const int64_t percent = figures.utilization_percent.value_or(0); percent < 0 || percent > 100)
-                return failed("{}: expected a utilization from 0 to 100, found {}", name, percent);
-            if (const int64_t used = figures.memory_used_mb.value_or(0);
-                used < 0 || used > figures.memory_total_mb.value_or(used))
-                return failed("{}: expected the memory in use to be from 0 to the total, found {} MiB", name,
-                              used);
-        }
-    return {};
+    return with_device_groups(bench, [&](const DeviceGroups& groups) -> Verdict {
+        std::set<std::string> known;
+        for (const DeviceGroup& group : groups)
+            for (const Device& device : group.devices)
+                known.insert(name_of(group.vendor, group.type, group.name) + "/" + device.id);
+        if (known.empty()) return skipped("{}", kNoDevice);
+        DROVER_TRY(PluginProcess * plugin, bench.plugin());
+        DROVER_TRY(auto samples, device_stats(plugin->channel(), 200 * kMillisecond, 1).context("Stats"));
+        for (const DeviceGroupStats& group : samples.front())
+            for (const auto& [id, figures] : group.instances) {
+                const std::string name = name_of(group.vendor, group.type, group.name) + "/" + id;
+                if (!known.count(name))
+                    return failed("expected statistics only for fingerprinted devices, found {}", name);
+                if (figures.timestamp_unix_ns <= 0)
+                    return failed("{}: expected a timestamp, found none", name);
+                if (const int64_t percent = figures.utilization_percent.value_or(0);
+                    percent < 0 || percent > 100)
+                    return failed("{}: expected a utilization from 0 to 100, found {}", name, percent);
+                if (const int64_t used = figures.memory_used_mb.value_or(0);
+                    used < 0 || used > figures.memory_total_mb.value_or(used))
+                    return failed("{}: expected the memory in use to be from 0 to the total, found {} MiB",
+                                  name, used);
+            }
+        return {};
+    });
 }
 
 }  // namespace

@@ -8,24 +8,12 @@
 #include "base/uuid.h"
 #include "plugin-sdk/testing/bench.h"
 #include "plugin-sdk/testing/device_calls.h"
+#include "plugin-sdk/testing/device_groups.h"
 #include "plugin-sdk/testing/outside.h"
 #include "plugin-sdk/wire/device_wire.h"
 
 namespace drover::sdk::testing {
 namespace {
-
-using DeviceGroups = std::vector<DeviceGroup>;
-
-// Runs `check` on the first fingerprint of a new process.
-Verdict with_device_groups(Bench& bench, const std::function<Verdict(const DeviceGroups&)>& check) {
-    DROVER_TRY(PluginProcess * plugin, bench.relaunch_after_kill());
-    const auto groups = DeviceFingerprint(plugin->channel()).next();
-    if (!groups && groups.error().code() != Code::Ok && groups.error().code() != Code::NotFound)
-        return Error(groups.error()).context("Fingerprint");
-    const auto is_empty = [](const DeviceGroup& group) { return group.devices.empty(); };
-    if (!groups || std::ranges::all_of(*groups, is_empty)) return skipped("no device on this machine");
-    return check(*groups);
-}
 
 std::set<std::string> all_device_ids(const DeviceGroups& groups) {
     std::set<std::string> ids;

@@ -4,18 +4,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/embedded_file.h"
 #include "base/files.h"
 #include "base/uuid.h"
 
 // The probe is embedded, so `drover` and programs that link the SDK have it wherever they are installed.
-asm(".pushsection .rodata\n"
-    "drover_check_probe_begin:\n"
-    ".incbin \"" DROVER_CHECK_PROBE_FILE
-    "\"\n"
-    "drover_check_probe_end:\n"
-    ".popsection\n");
-extern "C" const char drover_check_probe_begin[] __attribute__((visibility("hidden")));
-extern "C" const char drover_check_probe_end[] __attribute__((visibility("hidden")));
+DROVER_EMBEDDED_FILE(drover_check_probe, DROVER_CHECK_PROBE_FILE)
 
 namespace drover::sdk::testing {
 namespace {
@@ -43,7 +37,7 @@ Status ProbeFiles::prepare(const std::string& role) const {
     add(probe::kName, process_name(role));
     DROVER_CHECK(write_file_with_mode(role_file(role, probe::kPlanSuffix), text, 0644));
     if (path_exists(host_path_)) return {};
-    return write_file_with_mode(host_path_, {drover_check_probe_begin, drover_check_probe_end}, 0755);
+    return write_file_with_mode(host_path_, drover_check_probe(), 0755);
 }
 
 std::string ProbeFiles::process_name(const std::string& role) const {

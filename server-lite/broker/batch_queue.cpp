@@ -74,8 +74,9 @@ bool BatchQueue::takes(const model::Evaluation& eval, const State& state) {
     if (eval.triggered_by() == model::kTriggerMaxPlans) return false;
     if (!is_service(eval)) return eval.type() == model::kJobTypeBatch;
     const auto job = state.job(eval.namespace_(), eval.job_id());
-    return job && std::ranges::any_of(job->task_groups(),
-                                      [&](const auto& group) { return gpus_needed(state, *job, group) > 0; });
+    return job && std::ranges::any_of(job->task_groups(), [&](const auto& group) {
+               return accelerators_needed(state, *job, group) > 0;
+           });
 }
 
 BatchQueue::Waiting* BatchQueue::find(const JobId& job) {
@@ -124,6 +125,7 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     if (continues && before->forecast) {
         waiting.forecast = std::move(before->forecast);
         waiting.basis = before->basis;
+        waiting.nodes_index = before->nodes_index;
     }
     if (is_covered(waiting, state))
         waiting.covered_since = !continues                   ? waiting.since
@@ -144,6 +146,7 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     if (attempt.forecast) {
         replace_forecast(queued, attempt.forecast);
         queued.basis = forecast_basis(*attempt.forecast, state);
+        queued.nodes_index = state.table(TableId::Nodes);
     }
     // Skip the events of this call: the job's own reservation never held it back.
     queued.checked = up_to_date ? freed_.epoch() : attempt.epoch;
@@ -365,6 +368,12 @@ bool BatchQueue::is_covered(const Waiting& waiting, const State& state) {
            covered_.contains(state, waiting.request, *waiting.job, *waiting.eval);
 }
 
+// A node that joins or returns can make a job fit before its forecast is renewed.
+bool BatchQueue::is_hopeless(const Waiting& waiting, const State& state) {
+    return waiting.never_fits() &&
+           (waiting.exceeds_quota || waiting.nodes_index == state.table(TableId::Nodes));
+}
+
 bool BatchQueue::might_fit(const Waiting& waiting, std::vector<FreedCapacity::Node>& freed,
                            const State& state) {
     if (waiting.checked == freed_.epoch()) return false;
@@ -388,7 +397,7 @@ bool BatchQueue::might_fit(const Waiting& waiting, std::vector<FreedCapacity::No
 // Returns true for a covered job that has not been offered the capacity that was freed last.
 bool BatchQueue::has_unchecked_claim(const Waiting& waiting, const State& state) {
     std::vector<FreedCapacity::Node> none;  // a claim does not depend on where capacity was freed
-    return waiting.checked != freed_.epoch() && !waiting.never_fits() && is_covered(waiting, state) &&
+    return waiting.checked != freed_.epoch() && !is_hopeless(waiting, state) && is_covered(waiting, state) &&
            might_fit(waiting, none, state);
 }
 
@@ -412,7 +421,7 @@ int64_t BatchQueue::allocations_before_teammate(const Waiting& waiting, const St
     if (!waiting.job || !order_.has_rivals(*waiting.job)) return 0;
     const auto& job = *waiting.job;
     double gpus = 0;
-    for (const auto& group : job.task_groups()) gpus = std::max(gpus, gpus_needed(state, job, group));
+    for (const auto& group : job.task_groups()) gpus = std::max(gpus, accelerators_needed(state, job, group));
     if (gpus == 0) return 0;
     const QueueRank own = order_.rank_of(waiting);
     auto freed = freed_.nodes(state);

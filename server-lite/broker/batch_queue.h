@@ -84,6 +84,7 @@ class BatchQueue {
         int64_t claim_again_at = 0;  // whether or not capacity is freed
         size_t lane = 0;             // identifies its namespace, node pool and job type
         uint64_t basis = 0;          // a digest of the state that the forecast depends on
+        uint64_t nodes_index = 0;    // of the node table when the forecast was made
     };
     struct Turn {
         Waiting waiting;
@@ -113,6 +114,7 @@ class BatchQueue {
     void reopen(const model::Forecast& reservation);
     bool is_outdated(const Waiting& waiting, const State& state) const;
     bool is_covered(const Waiting& waiting, const State& state);
+    static bool is_hopeless(const Waiting& waiting, const State& state);
     bool might_fit(const Waiting& waiting, std::vector<FreedCapacity::Node>& freed, const State& state);
     bool has_unchecked_claim(const Waiting& waiting, const State& state);
     bool must_wait_for_claims(const model::Evaluation& eval, const State& state);

@@ -72,7 +72,8 @@ class QueueReport {
                int64_t allocations) const {
         row.set_allocations(row.allocations() + allocations);
         if (group && allocations > 0 && lists(job.namespace_(), job.id()))
-            row.set_gpus(row.gpus() + static_cast<double>(allocations) * gpus_needed(*state_, job, *group));
+            row.set_gpus(row.gpus() +
+                         static_cast<double>(allocations) * accelerators_needed(*state_, job, *group));
     }
 
     model::Forecast forecast_for(const model::Job& job, const QueueEntry& entry) {

@@ -8,6 +8,7 @@
 #include "model/status.h"
 #include "server-lite/scheduler/hardware/device_match.h"
 #include "server-lite/scheduler/hardware/hardware_offer.h"
+#include "server-lite/scheduler/oversize.h"
 #include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/scheduler/place/volume_match.h"
 #include "server-lite/state/node_pools.h"
@@ -129,7 +130,7 @@ void note_csi_volumes(const State& state, const Job& job, std::vector<std::strin
 std::string device_problem(const State& state, const model::RequestedDevice& request) {
     const HardwareRequest::Option option{&request, model::size_in_mib(request.memory()).value_or(0)};
     Names known;
-    std::string most_name, incomparable, other_sizes;
+    std::string most_name, incomparable;
     size_t most = 0;
     bool named = false, enough = false;
     state.nodes.each([&](std::string_view, const NodePtr& node) {
@@ -138,24 +139,17 @@ std::string device_problem(const State& state, const model::RequestedDevice& req
             named = named || device_named(request, device);
             if (incomparable.empty() && device_named(request, device))
                 incomparable = incomparable_constraint(request, device);
-            if (!share_of(option, device, device_memory_mb(device), model::parent_group(*node, device)))
+            if (!share_of(option, device, device_memory_mb(device),
+                          model::parent_group(node->node_resources(), device)))
                 continue;
             const auto count = static_cast<size_t>(device.instances_size());
             if (count > most) most = count, most_name = model::group_name(device);
-            if (count < device_count(request)) continue;
-            if (const ValidSets sets(device, 0);
-                device.has_valid_sets() && !sets.has_size(device_count(request)))
-                other_sizes = fmt::format("{} works only in {}", model::group_name(device), sets.describe());
-            else
-                enough = true;
+            enough = enough || count >= device_count(request);
         }
         return !enough;
     });
-    if (enough) return "";
+    if (enough) return describe_invalid_count(state, request);
     if (!named) return fmt::format("no node has the device \"{}\"; {}", request.name(), there_are(known));
-    if (!other_sizes.empty())
-        return fmt::format("requests {} of device {:?}, but {}", device_count(request), request.name(),
-                           other_sizes);
     if (most == 0 && !incomparable.empty()) return incomparable;
     if (most == 0 && option.memory_mb > 0)
         return fmt::format("no device \"{}\" that meets the constraints has {} of memory; {}", request.name(),

@@ -14,17 +14,23 @@
 #include "server-lite/runs/alloc_failure.h"
 #include "server-lite/runs/derived_results.h"
 #include "server-lite/runs/run_slots.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
 
-double requested_gpus(const model::TaskGroup& group) {
-    double gpus = 0;
+// Adds the devices that `count` indexes of the group request.
+void add_devices(const State& state, const model::TaskGroup& group, size_t count, model::Run& run) {
     for (const auto& task : group.tasks())
-        for (const auto& device : task.resources().devices())
-            if (model::requested_type(device) == model::kGpuType)
-                gpus += static_cast<double>(device.has_count() ? device.count() : 1);
-    return gpus;
+        for (const auto& device : task.resources().devices()) {
+            const auto type = model::requested_type(device);
+            const auto total =
+                static_cast<double>(device.has_count() ? device.count() : 1) * static_cast<double>(count);
+            if (type == model::kGpuType)
+                run.set_gpus(run.gpus() + total);
+            else if (has(state, Feature::DeviceModel))
+                (*run.mutable_devices())[type] += total;
+        }
 }
 
 // Adds the job's name and number, and what its first group requests.
@@ -83,8 +89,7 @@ class RunBuilder {
             limited = limited && group.max_run_duration() > 0;
             all_in_gangs = all_in_gangs && !group.gang().empty();
             run_.set_time_limit(limited ? std::max(run_.time_limit(), group.max_run_duration()) : 0);
-            run_.set_gpus(run_.gpus() +
-                          requested_gpus(group) * static_cast<double>(slots_[group.name()].size()));
+            add_devices(state_, group, slots_[group.name()].size(), run_);
         }
         run_.set_gang(all_in_gangs);
     }

@@ -291,8 +291,7 @@ class Forecaster {
     bool holds_guarantee() const {
         if (!headroom_.has_guarantee()) return false;
         if (job_.type() == model::kJobTypeService && !claim_.empty()) return true;
-        if (quota_.within_guarantee_at == kNeverEnds &&
-            !fits_beside_guarantees(state_, job_, reserved_use(out_)))
+        if (quota_.within_guarantee_at == kNeverEnds && !fits_beside_guarantees(state_, job_, lasting_use()))
             return false;
         const auto& previous = queue_.previous();
         if (previous.holds_guarantee() && (out_.start() <= previous.start() || out_.overrides() > 0))
@@ -300,6 +299,14 @@ class Forecaster {
         const auto ends_last = [&](const AllocEnding& one) { return one.end.time == out_.start(); };
         return std::ranges::any_of(quota_.endings, ends_last) &&
                !schedule_at(out_.start(), queue_.waiting_since()).plan.placements().empty();
+    }
+
+    // Returns what the job will use together with its quota's services and system jobs.
+    QuotaUse lasting_use() const {
+        QuotaUse use = reserved_use(out_);
+        for (const auto& [end, record] : quota_.endings)
+            if (end.time == kNeverEnds) use.add(QuotaUse(*record->alloc));
+        return use;
     }
 
     void blame_services() {
@@ -326,6 +333,8 @@ class Forecaster {
         out_.set_outcome(model::Forecast::NEVER_FITS);
         if (const auto need = describe_oversize(state_, job_, *demand_.groups.front()); !need.empty())
             return out_.set_description(fmt::format("no ready node has the {} that it requests", need));
+        if (const auto count = describe_invalid_count(state_, *demand_.groups.front()); !count.empty())
+            return out_.set_description("it " + count);
         const std::string topology =
             model::gang_policy(job_, demand_.groups.front()->gang()).required_topology();
         out_.set_description(

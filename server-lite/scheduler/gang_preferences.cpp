@@ -54,7 +54,7 @@ std::string offered_models(const model::Node& node, const model::RequestedDevice
     std::set<std::string_view> models;
     for (const auto& device : devices)
         if (model::is_accelerator(device) && (devices.size() == 1 || device_matches(request, device)) &&
-            model::parent_group(node, device) == nullptr)
+            model::parent_group(node.node_resources(), device) == nullptr)
             models.insert(device.name());
     return fmt::format("{}", fmt::join(models, ","));
 }

@@ -220,6 +220,7 @@ class Story {
         auto& ns = *command.mutable_namespace_change()->add_namespaces();
         ns.set_name(args.contains("namespace") ? args["namespace"] : "default");
         ns.set_quota(name);
+        if (args.contains("isolation")) ns.set_isolation(args["isolation"]);
         apply(std::move(command));
         return "";
     }

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/oversize.h"
 
+#include "model/devices.h"
 #include "server-lite/scheduler/hardware/amounts.h"
+#include "server-lite/scheduler/hardware/device_match.h"
 #include "server-lite/scheduler/hardware/fit.h"
+#include "server-lite/scheduler/hardware/hardware_offer.h"
 #include "server-lite/scheduler/hardware/node_cache.h"
 #include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/state/node_pools.h"
@@ -31,6 +34,31 @@ std::string describe_oversize(const State& state, const model::Job& job, const m
         return count > 1 ? fmt::format("{} GPUs or other devices", count) : "GPU or other device";
     if (!has_memory) return fmt::format("{} MB of memory", need.plain.memory_mb);
     return has_cpu ? "" : fmt::format("{} MHz of CPU", need.plain.cpu);
+}
+
+std::string describe_invalid_count(const State& state, const model::RequestedDevice& request) {
+    const HardwareRequest::Option option{&request, model::size_in_mib(request.memory()).value_or(0)};
+    const size_t count = device_count(request);
+    const auto cache = node_cache_of(state);
+    const Hardware::Group* restricted = nullptr;
+    for (const auto& entry : cache->entries)
+        for (const auto& group : entry.hardware->groups) {
+            if (group.end - group.first < count || !option.share_in(group)) continue;
+            if (!group.valid_sets || group.valid_sets->has_size(count)) return "";
+            restricted = &group;
+        }
+    if (!restricted || !restricted->valid_sets) return "";
+    return fmt::format("requests {} of device {:?}, but {} works only in {}", count, request.name(),
+                       model::group_name(*restricted->info), restricted->valid_sets->describe());
+}
+
+std::string describe_invalid_count(const State& state, const model::TaskGroup& group) {
+    for (const auto& task : group.tasks())
+        for (const auto& request : task.resources().devices())
+            if (auto text = describe_invalid_count(state, request);
+                !text.empty() && request.otherwise().empty())
+                return text;
+    return "";
 }
 
 }  // namespace drover::server

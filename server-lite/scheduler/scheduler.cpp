@@ -267,7 +267,9 @@ void review_after_min_run_time(detail::Work& work) {
     const int64_t at = work.placer->next_reclaim_time();
     if (at == 0 || work.failed.empty()) return;
     const auto& job = *work.job;
-    const auto needs_gpus = [&](const auto& group) { return gpus_needed(work.state, job, group) > 0; };
+    const auto needs_gpus = [&](const auto& group) {
+        return accelerators_needed(work.state, job, group) > 0;
+    };
     const bool is_queued =
         job.type() == model::kJobTypeBatch ||
         (job.type() == model::kJobTypeService && std::ranges::any_of(job.task_groups(), needs_gpus));

@@ -78,6 +78,9 @@ class Accelerator(unittest.TestCase):
         self.wait_for_output(r"example/npu/r1 +2 +2 .*\nexample/npu/r1-core +5 +3 ", "node", "gpus")
         self.wait_for_output(r"GPU %.*\n(.*\n)*.*third.* 40 +512 MiB/32 GiB", "top", "-once")
         self.wait_for_output(r"npu:r1:4\s", "slurm", "sinfo", "-o", "%G")
+        self.wait_for_output(r"Other Devices\n(.*\n)*pair .* npu:2\n", "runs")
+        self.wait_for_output(r"pair gres:npu:2\n", "slurm", "squeue", "-o", "%j %b")
+        self.wait_for_output(r"pair\|cpu=1,gres/npu=2,", "slurm", "sacct", "-XP", "-o", "JobName,ReqTRES")
         self.agent.cli("job", "stop", "-detach", "third")
         self.assertRegex(self.output("pair"), r"^chip(1,chip2|2,chip3) at 100$")
 

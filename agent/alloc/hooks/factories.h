@@ -12,7 +12,7 @@
 namespace drover::agent {
 
 class AllocNetworks;
-class GpuMonitor;
+class AcceleratorMonitor;
 class NodeCheck;
 class Tokens;
 struct Csi;
@@ -41,7 +41,7 @@ struct GroupServiceDeps {
 };
 
 std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control, const HandoverDeps& deps);
-std::shared_ptr<LifecycleHook> make_node_check_hook(AllocControl& control, GpuMonitor* gpus,
+std::shared_ptr<LifecycleHook> make_node_check_hook(AllocControl& control, AcceleratorMonitor* gpus,
                                                     NodeCheck* check);
 std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control, Csi& csi);
 std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control, const NetworkDeps& deps);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the node's check between the allocations that use its devices.
 #include "agent/alloc/hooks/factories.h"
-#include "agent/devices/gpu_monitor.h"
+#include "agent/devices/accelerator_monitor.h"
 #include "agent/devices/node_check.h"
 #include "agent/task/events.h"
 #include "base/clock.h"
@@ -11,7 +11,7 @@ namespace {
 
 class NodeCheckHook final : public LifecycleHook, public std::enable_shared_from_this<NodeCheckHook> {
  public:
-    NodeCheckHook(AllocControl& control, GpuMonitor& gpus, NodeCheck& check)
+    NodeCheckHook(AllocControl& control, AcceleratorMonitor& gpus, NodeCheck& check)
         : control_(control), gpus_(gpus), check_(check) {}
 
     void prestart(Done done) override {
@@ -45,7 +45,7 @@ class NodeCheckHook final : public LifecycleHook, public std::enable_shared_from
     }
 
     AllocControl& control_;
-    GpuMonitor& gpus_;
+    AcceleratorMonitor& gpus_;
     NodeCheck& check_;
     Done waiting_, stopped_;
     bool holds_devices_ = false;
@@ -53,7 +53,7 @@ class NodeCheckHook final : public LifecycleHook, public std::enable_shared_from
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_node_check_hook(AllocControl& control, GpuMonitor* gpus,
+std::shared_ptr<LifecycleHook> make_node_check_hook(AllocControl& control, AcceleratorMonitor* gpus,
                                                     NodeCheck* check) {
     const auto has_devices = [](const auto& task) { return !task.second.devices().empty(); };
     if (!gpus || !check || std::ranges::none_of(control.alloc()->allocated_resources().tasks(), has_devices))

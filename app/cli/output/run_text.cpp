@@ -3,6 +3,8 @@
 
 #include <fmt/format.h>
 
+#include <set>
+
 #include "base/clock.h"
 #include "base/number_list.h"
 #include "cli/output/csv.h"
@@ -10,6 +12,12 @@
 
 namespace drover::cli {
 namespace {
+
+std::string devices_cell(const model::Run& run) {
+    std::set<std::string> parts;
+    for (const auto& [type, count] : run.devices()) parts.insert(fmt::format("{}:{:g}", type, count));
+    return parts.empty() ? "-" : fmt::to_string(fmt::join(parts, ","));
+}
 
 template <class Message>
 std::string exit_code_cell(const Message& of) {
@@ -94,6 +102,10 @@ std::string runs_table(const std::vector<model::Run>& runs, bool with_namespace,
                         elapsed_cell(run.start_time(), run.ended() ? run.finish_time() : now_ns),
                         relative_time(run.submit_time(), now_ns),
                         run.number() == 0 ? "-" : std::to_string(run.number())});
+    if (std::ranges::any_of(runs, [](const model::Run& run) { return !run.devices().empty(); })) {
+        rows[0].emplace_back("Other Devices");
+        for (size_t at = 0; at < runs.size(); ++at) rows[at + 1].push_back(devices_cell(runs[at]));
+    }
     if (!with_namespace)
         for (auto& row : rows) row.erase(row.begin() + 1);
     return table(rows);

@@ -26,8 +26,16 @@ int64_t cpu_count(const JobRow& row) {
     return node_count(row) * std::max<int64_t>(1, row.run->cores());
 }
 
-int64_t node_gpus(const JobRow& row) {
-    return static_cast<int64_t>(row.run->gpus()) / index_count(*row.run);
+// Returns the number of devices on one node, by type.
+std::map<std::string, int64_t> node_devices(const JobRow& row) {
+    std::map<std::string, int64_t> devices;
+    const auto add = [&](const std::string& type, double total) {
+        if (const int64_t count = static_cast<int64_t>(total) / index_count(*row.run); count > 0)
+            devices[type] = count;
+    };
+    add("gpu", row.run->gpus());
+    for (const auto& [type, total] : row.run->devices()) add(type, total);
+    return devices;
 }
 
 int64_t elapsed(const FieldReader& in, const JobRow& row) {
@@ -77,9 +85,11 @@ std::string reason_field(FieldReader& /*in*/, const JobRow& row) {
 }
 
 std::string resources_field(FieldReader& /*in*/, const JobRow& row) {
-    const int64_t nodes = node_count(row), gpus = nodes * node_gpus(row);
-    return fmt::format("cpu={},{}mem={},node={}", cpu_count(row),
-                       gpus > 0 ? fmt::format("gres/gpu={},", gpus) : "",
+    const int64_t nodes = node_count(row);
+    std::string gres;
+    for (const auto& [type, count] : node_devices(row))
+        gres += fmt::format("gres/{}={},", type, nodes * count);
+    return fmt::format("cpu={},{}mem={},node={}", cpu_count(row), gres,
                        memory_text(nodes * row.run->memory_mb()), nodes);
 }
 
@@ -137,7 +147,10 @@ std::string memory_field(FieldReader& in, const JobRow& row) {
 }
 
 std::string gres_field(FieldReader& /*in*/, const JobRow& row) {
-    return row.run->gpus() > 0 ? fmt::format("gres:gpu:{}", node_gpus(row)) : "N/A";
+    std::vector<std::string> parts;
+    for (const auto& [type, count] : node_devices(row))
+        parts.push_back(fmt::format("gres:{}:{}", type, count));
+    return parts.empty() ? "N/A" : join(parts, ",");
 }
 
 std::string peak_memory_field(FieldReader& /*in*/, const JobRow& row) {

@@ -58,13 +58,7 @@ std::string gres_text(const model::NodeListStub& node) {
         const auto words = split(replace_all(to_lower(group.name()), "-", " "), ' ');
         const auto type = std::ranges::find_if(
             words, [](const auto& word) { return word.find_first_of("0123456789") != std::string::npos; });
-        const auto has_parents = [&](const model::NodeDeviceResource& other) {
-            return !group.instances().empty() &&
-                   std::ranges::count(other.instances(), group.instances(0).parent(),
-                                      &model::NodeDevice::id) > 0;
-        };
-        if (model::is_accelerator(group) &&
-            std::ranges::none_of(node.node_resources().devices(), has_parents))
+        if (model::is_accelerator(group) && !model::parent_group(node.node_resources(), group))
             parts.push_back(fmt::format("{}:{}{}", group.type(), type == words.end() ? "" : *type + ":",
                                         group.instances_size()));
     }

@@ -29,7 +29,8 @@ std::set<std::string> pools_short_of_gpus(const State& state, const std::vector<
         const bool gpus_would_help = !entry.never_fits() && !waits_for_quota_alone(*eval);
         if (!job || !gpus_would_help || pools.contains(job->node_pool())) continue;
         const auto lacks_gpus = [&](const model::TaskGroup& group) {
-            return eval->failed_tg_allocs().contains(group.name()) && gpus_needed(state, *job, group) > 0;
+            return eval->failed_tg_allocs().contains(group.name()) &&
+                   accelerators_needed(state, *job, group) > 0;
         };
         if (std::ranges::any_of(job->task_groups(), lacks_gpus)) pools.insert(job->node_pool());
     }

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/clock_skew.h"
+#include "model/device_model.h"
 #include "model/isolation.h"
 #include "model/node_faults.h"
 #include "model/status.h"
@@ -185,13 +186,11 @@ void add_volume_problems(const State& state, const model::Node& node,
                         fmt::format("Host volume {:?}: {}", name, fault));
 }
 
-bool shares_parents_fault(const model::Node& node, const model::NodeDevice& part) {
-    const auto is_faulty_parent = [&](const model::NodeDevice& one) {
-        return one.id() == part.parent() && !one.healthy();
-    };
-    return !part.parent().empty() &&
-           std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
-               return std::ranges::any_of(group.instances(), is_faulty_parent);
+bool shares_parents_fault(const model::Node& node, const model::NodeDeviceResource& group,
+                          const model::NodeDevice& part) {
+    const auto* parents = model::parent_group(node.node_resources(), group);
+    return parents && std::ranges::any_of(parents->instances(), [&](const model::NodeDevice& one) {
+               return one.id() == part.parent() && !one.healthy();
            });
 }
 
@@ -206,7 +205,7 @@ void add_device_problems(const model::Node& node, const ProblemSubject& subject)
         for (const auto& device : group.instances())
             if (device.health_description().ends_with(model::kInMaintenance))
                 released = device.health_description();
-            else if (!device.healthy() && !shares_parents_fault(node, device))
+            else if (!device.healthy() && !shares_parents_fault(node, group, device))
                 subject.add("device-unhealthy", kSeverityCritical,
                             fmt::format("{} ({} {})",
                                         device.health_description().empty() ? "Unhealthy"

@@ -107,7 +107,7 @@ double Fragmentation::stranded(const Hardware& hardware, std::span<const int64_t
         free += gpus;
         if (samples_ == 0) {
             // With nothing to learn from, assume that each GPU needs an equal part of its node.
-            const double fraction = gpus / static_cast<double>(hardware.gpus);
+            const double fraction = gpus / static_cast<double>(hardware.accelerators);
             cpu_needed += fraction * static_cast<double>(capacity.cpu);
             memory_mb_needed += fraction * static_cast<double>(capacity.memory_mb);
             continue;

@@ -93,7 +93,8 @@ void add_devices(const model::Node& node, int only_numa, Hardware& out) {
         out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group),
                               !model::is_last_resort(node, group), model::is_accelerator(group),
                               device_model_hash(group)});
-        if (auto& added = out.groups.back(); (added.parents = model::parent_group(node, group)) != nullptr)
+        if (auto& added = out.groups.back();
+            (added.parents = model::parent_group(node.node_resources(), group)) != nullptr)
             boost::hash_combine(added.model_hash, device_model_hash(*added.parents));
         if (!group.has_valid_sets()) continue;
         out.groups.back().valid_sets.emplace(group, first);
@@ -102,7 +103,7 @@ void add_devices(const model::Node& node, int only_numa, Hardware& out) {
     resolve_device_links(out.devices);
     resolve_relatives(out);
     for (const auto& group : out.groups)
-        if (group.is_accelerator_capacity()) out.gpus += group.end - group.first;
+        if (group.is_accelerator_capacity()) out.accelerators += group.end - group.first;
     out.layout_hash = device_layout_hash(out);
 }
 

@@ -53,7 +53,7 @@ struct Hardware {
     std::vector<Device> devices;
     std::vector<Group> groups;
     std::vector<NumaNode> numa_nodes;  // never empty
-    size_t gpus = 0;                   // the number of devices that are accelerator capacity
+    size_t accelerators = 0;           // see is_accelerator_capacity()
     size_t layout_hash = 0;            // equal for nodes whose devices agree in model, state and topology
     bool has_relatives = false, has_valid_sets = false, has_resetting = false;
     const model::Node* node = nullptr;

@@ -37,11 +37,12 @@ void add_accelerators(const model::Node& node, NodeCache& cache) {
     for (const auto& group : node.node_resources().devices()) {
         if (!model::is_accelerator(group) || group.instances().empty()) continue;
         cache.accelerator_types.insert(group.type());
-        int& fewest = cache.gpus_per_card.try_emplace({group.vendor(), group.type(), group.name()}, INT_MAX)
-                          .first->second;
+        int& fewest =
+            cache.devices_per_card.try_emplace({group.vendor(), group.type(), group.name()}, INT_MAX)
+                .first->second;
         // A part whose parent has another type is no fraction of anything that a limit on its own type
         // counts.
-        if (const auto* parents = model::parent_group(node, group);
+        if (const auto* parents = model::parent_group(node.node_resources(), group);
             parents != nullptr && parents->type() != group.type())
             fewest = 1;
         for (const auto& device : group.instances())
@@ -73,7 +74,7 @@ NodeCache updated_cache(const NodeCache& last, const State& state) {
             const auto hardware = std::make_shared<const Hardware>(hardware_of(*node));
             out.entries.push_back({node, node->id(), model::available(*node), node->node_max_allocs(),
                                    kind_of(kind_key(*node, *hardware), *node), hardware});
-            out.entries.back().has_gpus = out.entries.back().hardware->gpus > 0;
+            out.entries.back().has_gpus = out.entries.back().hardware->accelerators > 0;
             out.entries.back().has_maintenance = node->has_maintenance();
             out.entries.back().disk_pressure = node->attributes().contains(model::kDiskPressure);
             out.entries.back().check_fails = node->attributes().contains(model::kNodeCheckFailure);

@@ -36,7 +36,7 @@ struct NodeCache {
     model::AcceleratorTypes accelerator_types;
     // For each model of accelerator, the fewest devices that a card with it has. It is above 1 for MIG
     // instances.
-    std::map<DeviceModel, int> gpus_per_card;
+    std::map<DeviceModel, int> devices_per_card;
 };
 
 // Returns the cache for the nodes in `state`. Each thread keeps its last result, and rereads only the nodes

@@ -14,7 +14,8 @@ int64_t smallest_matching_mb(const HardwareRequest::Option& option, const NodeCa
     for (const auto& kind : nodes.kinds)
         for (const auto& group : kind.sample->node_resources().devices())
             if (const int64_t size = device_memory_mb(group);
-                size > 0 && share_of(option, group, size, model::parent_group(*kind.sample, group)))
+                size > 0 &&
+                share_of(option, group, size, model::parent_group(kind.sample->node_resources(), group)))
                 smallest = smallest == 0 ? size : std::min(smallest, size);
     return smallest;
 }

@@ -24,7 +24,8 @@ struct DeviceCount {
     int64_t usable = 0;  // less than `free` if the devices must share a NUMA node, or form no valid set
     const ValidSets* unmet_sets = nullptr;
     int64_t unhealthy = 0;
-    int64_t memory_left_mb = 0;  // the largest free memory on one shared device
+    int64_t of_other_namespaces = 0;  // that have enough left, but are not shared between namespaces
+    int64_t memory_left_mb = 0;       // the largest free memory on one shared device
 
     std::string text(const HardwareRequest::Option& option, const model::Node& node) const {
         auto out = fmt::format("node {} has {} free", node.name(), free);
@@ -35,6 +36,9 @@ struct DeviceCount {
         if (option.memory_mb > 0 && free == 0 && memory_left_mb > 0)
             out += fmt::format(" ({} MiB requested, at most {} MiB left on one)", option.memory_mb,
                                memory_left_mb);
+        if (of_other_namespaces > 0)
+            out += fmt::format(" ({} more in use by another namespace, and not shared between namespaces)",
+                               of_other_namespaces);
         return unhealthy > 0 ? fmt::format("{} and {} unhealthy", out, unhealthy) : out;
     }
 };
@@ -44,7 +48,7 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
                           const NodeUsage& usage) {
     const bool bound =
         device_request.near_cores && ask.tasks[device_request.task].numa == HardwareRequest::Numa::Require;
-    const auto parts = ask.free_parts(hardware, usage);
+    const auto parts = ask.free_parts(hardware, usage), for_anyone = hardware.free_parts(usage);
     DeviceCount most;
     for (const auto& group : hardware.groups) {
         const auto share = option.share_in(group);
@@ -58,7 +62,10 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
             here.unhealthy += !device.info->healthy();
             here.memory_left_mb =
                 std::max(here.memory_left_mb, parts[at] * group.info->sharing().memory_mb() / kDeviceParts);
-            if (parts[at] < device_parts(*share)) continue;
+            if (parts[at] < device_parts(*share)) {
+                if (!ask.only_gpus_of && for_anyone[at] >= device_parts(*share)) ++here.of_other_namespaces;
+                continue;
+            }
             ++here.free;
             free.push_back(at);
             if (!bound || device.numa != Hardware::kUnknown)

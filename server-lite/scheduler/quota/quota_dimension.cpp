@@ -42,8 +42,8 @@ LeastDevices least_for_request(const QuotaDemand& demand, const HardwareRequest:
     const auto consider = [&](const model::Node& node) {
         for (const auto& devices : node.node_resources().devices())
             for (const auto& option : request.options) {
-                const auto share =
-                    share_of(option, devices, device_memory_mb(devices), model::parent_group(node, devices));
+                const auto share = share_of(option, devices, device_memory_mb(devices),
+                                            model::parent_group(node.node_resources(), devices));
                 if (!share) continue;
                 const DeviceModel kind{devices.vendor(), devices.type(), devices.name()};
                 const uint64_t width = device_count(*option.request);
@@ -130,7 +130,7 @@ int64_t QuotaDimension::of(const DeviceModel& kind, int64_t parts) const {
     group.set_type(std::get<1>(kind));
     group.set_name(std::get<2>(kind));
     if (!device_named(*device, group)) return 0;
-    return nodes && nodes->gpus_per_card.contains(kind) ? parts / nodes->gpus_per_card.at(kind) : parts;
+    return nodes && nodes->devices_per_card.contains(kind) ? parts / nodes->devices_per_card.at(kind) : parts;
 }
 
 int64_t QuotaDimension::of(const QuotaUse& use) const {
@@ -211,7 +211,7 @@ int64_t QuotaDemand::of(const QuotaDimension& dimension, const QuotaUse& used) c
     return sum;
 }
 
-double gpus_needed(const State& state, const model::Job& job, const model::TaskGroup& group) {
+double accelerators_needed(const State& state, const model::Job& job, const model::TaskGroup& group) {
     const auto wants_devices = [](const model::Task& task) { return !task.resources().devices().empty(); };
     if (std::ranges::none_of(group.tasks(), wants_devices)) return 0;
     const auto nodes = node_cache_of(state);

@@ -56,7 +56,7 @@ struct QuotaDemand {
 
 // Returns the GPUs that one allocation of the group needs. A share counts as its fraction of the largest
 // matching GPU.
-double gpus_needed(const State& state, const model::Job& job, const model::TaskGroup& group);
+double accelerators_needed(const State& state, const model::Job& job, const model::TaskGroup& group);
 
 // Returns the smallest sets of allocations that the job can start: each gang, and one of each other group.
 std::vector<QuotaDemand> startable_demands(const State& state, const model::Job& job);

@@ -10,9 +10,9 @@
 
 namespace drover::agent {
 
-class GpuMonitor {
+class AcceleratorMonitor {
  public:
-    explicit GpuMonitor(const DeviceManager& devices) : devices_(devices) {}
+    explicit AcceleratorMonitor(const DeviceManager& devices) : devices_(devices) {}
 
     void add(const model::Allocation& alloc);
     void remove(const std::string& alloc_id);

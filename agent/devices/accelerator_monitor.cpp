@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/devices/gpu_monitor.h"
+#include "agent/devices/accelerator_monitor.h"
 
 #include "base/clock.h"
 #include "proto/model/node.pb.h"
@@ -17,7 +17,7 @@ bool is_mostly_taken(const model::DeviceUsage& usage) {
 
 }  // namespace
 
-void GpuMonitor::add(const model::Allocation& alloc) {
+void AcceleratorMonitor::add(const model::Allocation& alloc) {
     const std::lock_guard lock(mutex_);
     for (const auto& [name, task] : alloc.allocated_resources().tasks())
         for (const auto& given : task.devices())
@@ -25,19 +25,19 @@ void GpuMonitor::add(const model::Allocation& alloc) {
                 holdings_.push_back(std::make_shared<Holding>(Holding{alloc.id(), name, given}));
 }
 
-void GpuMonitor::remove(const std::string& alloc_id) {
+void AcceleratorMonitor::remove(const std::string& alloc_id) {
     const std::lock_guard lock(mutex_);
     std::erase_if(holdings_, [&](const auto& one) { return one->alloc_id == alloc_id; });
 }
 
-std::vector<std::string> GpuMonitor::holders() const {
+std::vector<std::string> AcceleratorMonitor::holders() const {
     const std::lock_guard lock(mutex_);
     std::set<std::string> ids;
     for (const auto& one : holdings_) ids.insert(one->alloc_id);
     return {ids.begin(), ids.end()};
 }
 
-bool GpuMonitor::is_held(const model::DeviceList& listed, const model::DeviceIdentity& device) const {
+bool AcceleratorMonitor::is_held(const model::DeviceList& listed, const model::DeviceIdentity& device) const {
     for (const auto& one : holdings_)
         for (int i = 0; i < one->given.device_ids_size(); ++i)
             if (const auto held = model::identity_of(one->given, i);
@@ -46,7 +46,7 @@ bool GpuMonitor::is_held(const model::DeviceList& listed, const model::DeviceIde
     return false;
 }
 
-std::vector<std::string> GpuMonitor::free_gpus(const model::Node& node) const {
+std::vector<std::string> AcceleratorMonitor::free_gpus(const model::Node& node) const {
     const model::DeviceList listed(node);
     const std::lock_guard lock(mutex_);
     std::vector<std::string> ids;
@@ -58,7 +58,7 @@ std::vector<std::string> GpuMonitor::free_gpus(const model::Node& node) const {
     return ids;
 }
 
-bool GpuMonitor::find_occupied() {
+bool AcceleratorMonitor::find_occupied() {
     std::set<DeviceKey> mostly_taken;
     for (const auto& group : devices_.stats())
         for (const auto& [id, stats] : group.instance_stats())
@@ -77,7 +77,7 @@ bool GpuMonitor::find_occupied() {
     return std::exchange(occupied_, occupied) != occupied;
 }
 
-void GpuMonitor::apply(model::Node& node) const {
+void AcceleratorMonitor::apply(model::Node& node) const {
     const std::lock_guard lock(mutex_);
     for (auto& group : *node.mutable_node_resources()->mutable_devices())
         for (auto& gpu : *group.mutable_instances()) {
@@ -88,7 +88,7 @@ void GpuMonitor::apply(model::Node& node) const {
         }
 }
 
-std::vector<sdk::TaskEvent> GpuMonitor::find_overuse() {
+std::vector<sdk::TaskEvent> AcceleratorMonitor::find_overuse() {
     std::unique_lock lock(mutex_);
     auto shares = holdings_;
     std::erase_if(shares, [](const auto& one) { return one->given.memory_mb() == 0 || one->warned; });
