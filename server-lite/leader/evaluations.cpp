@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/new_evals.h"
+#include "server-lite/scheduler/quota/quota_guarantee.h"
 
 namespace drover::server {
 namespace {
@@ -36,7 +37,7 @@ void Evaluations::begin(const State& state) {
     broker.set_enabled(!paused);
     blocked.set_enabled(!paused);
     restore(state);
-    unblock_max_plans_later();
+    retry_blocked_later();
 }
 
 void Evaluations::end() {
@@ -139,10 +140,17 @@ void Evaluations::config_changed(std::function<void()> then) {
     if (!posted) then();
 }
 
-void Evaluations::unblock_max_plans_later() {
+// Retries the evaluations that can succeed although no capacity was freed: after plan conflicts, and because
+// work has started to borrow what their guarantee covers.
+void Evaluations::retry_blocked_later() {
     term_.after(kMinute, [this] {
         blocked.unblock_max_plans();
-        unblock_max_plans_later();
+        if (const auto state = replica_.store.snapshot(); !state->quotas.empty())
+            blocked.release_if([&](const model::Evaluation& eval) {
+                const auto job = state->job(eval.namespace_(), eval.job_id());
+                return job && is_covered(*state, *job, eval);
+            });
+        retry_blocked_later();
     });
 }
 

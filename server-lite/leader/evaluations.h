@@ -43,7 +43,7 @@ class Evaluations final : public Duty {
     void on_queue_event();
     void rearm();
     void reap(Dropped dropped);
-    void unblock_max_plans_later();
+    void retry_blocked_later();
 
     std::atomic<bool> reap_posted_{false}, release_throttled_{false}, batch_watched_{false};
     std::mutex rearm_mutex_;

@@ -18,10 +18,14 @@ namespace {
 
 // Returns true if the allocation's job has a pending, undelayed evaluation from log index `index` or later.
 bool awaits_evaluation(const State& state, const model::Allocation& alloc, uint64_t index) {
-    for (const auto& eval : state.job_evals(alloc.namespace_(), alloc.job_id()))
-        if (eval->status() == model::kEvalStatusPending && eval->modify_index() >= index &&
-            eval->wait_until() == 0 && eval->wait() == 0)
-            return true;
+    for (const auto& eval : state.job_evals(alloc.namespace_(), alloc.job_id())) {
+        const bool is_due = eval->status() == model::kEvalStatusPending && eval->modify_index() >= index &&
+                            eval->wait_until() == 0 && eval->wait() == 0;
+        // After a restore, the scheduler leaves a job as it is until the missing nodes have reported.
+        const bool is_deferred =
+            eval->status() == model::kEvalStatusBlocked && eval->snapshot_index() >= index;
+        if (is_due || is_deferred) return true;
+    }
     return false;
 }
 

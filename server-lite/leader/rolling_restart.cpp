@@ -154,19 +154,17 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     request.last = mono;
     // The entry may date from an earlier change, whose wait a crash of the task has ended.
     const int64_t waited = std::min(mono - request.first, caller_waited > 0 ? caller_waited : INT64_MAX);
-    // An unproven allocation's restart uses no budget, but it must not seem to serve until that is reported.
-    std::set<std::string_view> about_to_restart;
+    // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
+    StopBudget budget(state, job, group,
+                      {StopOperation::Restart, now, now - std::max(waited, caller_waited),
+                       by_template && waited >= model::template_deadline(group)});
+    // The restart of an unproven allocation is not recorded, so it seems to serve until it reports that.
     for (const auto& [id, turn] : turns_)
         if (const auto other = state.alloc(id);
             other && id != record.brief.id && records_restarts(state) && restart_time(*other) == 0 &&
             turn.settles_at + group.shutdown_delay() > mono && is_serving(state, *other) &&
             count_restarts(*other->alloc) <= turn.restarts)
-            about_to_restart.insert(id);
-    // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
-    StopBudget budget(state, job, group,
-                      {StopOperation::Restart, now, now - std::max(waited, caller_waited),
-                       by_template && waited >= model::template_deadline(group)},
-                      about_to_restart);
+            budget.take(*other);
     if (by_template && budget.is_free(record)) return {};
     if (!records_restarts(state))
         for (const auto& replica : replicas_of(state, job, group))

@@ -29,7 +29,8 @@ Amounts Amounts::free_on(const model::Node& node, const NodeUsage& usage) {
         free.device_parts += group.instances_size() * kDeviceParts;
         free.replicas = std::max<int64_t>(free.replicas, group.sharing().replicas());
     }
-    for (const auto& [key, held] : usage.devices) free.device_parts -= held.parts;
+    // A device is held twice while an allocation waits for the one that it replaces there.
+    for (const auto& [key, held] : usage.devices) free.device_parts -= std::min(held.parts, kDeviceParts);
     return free;
 }
 

@@ -27,10 +27,11 @@ bool has_preference(const PlaceRequest& request, const GroupView& group) {
     return by_job || !request.penalty_nodes.empty() || !request.preferred_node.empty();
 }
 
-bool evicts_service(const PlaceOption& option) {
-    return std::ranges::any_of(option.victims, [](const AllocPtr& victim) {
-        return !victim->brief.server_terminal && standing_of(*victim).kind == WorkKind::Service;
-    });
+WorkKind costliest_victim(const PlaceOption& option) {
+    WorkKind kind = WorkKind::Requeueable;
+    for (const auto& victim : option.victims)
+        if (!victim->brief.server_terminal) kind = std::max(kind, standing_of(*victim).kind);
+    return kind;
 }
 
 }  // namespace
@@ -61,7 +62,7 @@ std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::Al
     auto option = select_node(request, metric);
     // Guaranteed work takes reserved capacity last, so that a job that fits beside it can still start.
     if (!option && reserved_->override_for(request)) option = select_node(request, metric);
-    if (option && evicts_service(*option)) spare_services(request, *option, metric);
+    if (option) spare_costly_victims(request, *option, metric);
     // An override ends with the first placement that exceeds the guarantee.
     if (option && reserved_->is_overridden() && quota_->claim(request, *option).empty()) {
         reserved_->withhold();
@@ -85,13 +86,17 @@ std::optional<PlaceOption> Placer::select_node(const PlaceRequest& request, mode
     return selector_->select(request, view(*request.group), metric);
 }
 
-// An evicted replica's replacement would take the reserved capacity, so the claim may as well take it itself.
-void Placer::spare_services(const PlaceRequest& request, PlaceOption& option,
-                            model::AllocationMetric& metric) {
-    if (!reserved_->override_for(request)) return;
+// Overrides reservations if that makes the eviction cheaper, and they would lose the capacity anyway: to this
+// option, or to the replacement of a replica that it evicts.
+void Placer::spare_costly_victims(const PlaceRequest& request, PlaceOption& option,
+                                  model::AllocationMetric& metric) {
+    const WorkKind cost = costliest_victim(option);
+    if (cost == WorkKind::Requeueable) return;
+    const bool takes_reserved = cost == WorkKind::Service || nodes_->find(option.node->id())->reserved();
+    if (!takes_reserved || !reserved_->override_for(request)) return;
     model::AllocationMetric again;
     auto other = select_node(request, again);
-    if (!other || evicts_service(*other) || quota_->claim(request, *other).empty())
+    if (!other || costliest_victim(*other) >= cost || quota_->claim(request, *other).empty())
         return reserved_->withhold();
     option = std::move(*other);
     metric = std::move(again);

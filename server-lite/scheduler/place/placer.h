@@ -104,8 +104,9 @@ class Placer {
     // Returns the group's view, with all that the plan has done so far.
     GroupView& view(const model::TaskGroup& group);
     std::optional<PlaceOption> select_node(const PlaceRequest& request, model::AllocationMetric& metric);
+    void spare_costly_victims(const PlaceRequest& request, PlaceOption& option,
+                              model::AllocationMetric& metric);
     // Replaces an option that adds a GPU to the quota's count, if the GPUs that it shares have capacity.
-    void spare_services(const PlaceRequest& request, PlaceOption& option, model::AllocationMetric& metric);
     void prefer_counted_gpus(const PlaceRequest& request, PlaceOption& option,
                              model::AllocationMetric& metric);
     // Adds the victims that bring `option` within the quota, or returns the limits that it exceeds.

@@ -122,8 +122,10 @@ bool GangMembers::is_resuming() const {
 
 const GangMember* GangMembers::shutting_down() const {
     const auto found = std::ranges::find_if(members_, [&](const GangMember& member) {
+        // One whose main tasks have succeeded ends without an evaluation, which would end the wait.
         return member.phase == GangMember::Running &&
-               member.record->brief.client_status == model::kAllocClientRunning && resumes(member);
+               member.record->brief.client_status == model::kAllocClientRunning && resumes(member) &&
+               !model::main_tasks_succeeded(*member.record->alloc, *member.group);
     });
     return found == members_.end() ? nullptr : &*found;
 }

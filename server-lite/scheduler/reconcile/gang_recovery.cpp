@@ -40,7 +40,7 @@ class GangRecovery {
         else if (std::ranges::any_of(members_, &GangMember::missing))
             out = recover();
         else if (std::ranges::any_of(members_, [](const auto& member) { return member.wish.has_value(); }))
-            place();
+            out = update();
         drop_superseded();
         return out;
     }
@@ -95,6 +95,17 @@ class GangRecovery {
             place();
         else
             out.replace_at = at;
+        return out;
+    }
+
+    std::optional<IncompleteGang> update() {
+        const int64_t at = work_.job->type() == model::kJobTypeBatch ? gang_.replacement_time() : 0;
+        if (is_due(at)) {
+            place();
+            return std::nullopt;
+        }
+        IncompleteGang out{policy_.name(), "the node of a member is disconnected"};
+        out.release_at = out.replace_at = at;
         return out;
     }
 

@@ -101,10 +101,11 @@ void check_unproven_update(Ledger& ledger, const State& state, const AllocRecord
     if (deployment->task_groups().at(group.name()).healthy_allocs() > 0) return;
     const auto is_trial = [&](const AllocPtr& other) {
         const auto& known = ledger.attempt(*other->alloc, *other->job);
-        // One that was healthy before an in-place update was the trial of an earlier version.
+        // One that was healthy before an in-place update, or predates a restore, was the trial of another
+        // update.
         return known.displaces_healthy && !known.has_been_healthy && !known.node_failed &&
-               !other->brief.server_terminal && other->brief.deployment_id == deployment->id() &&
-               other->alloc.task_group() == group.name();
+               other->brief.create_index > state.restored && !other->brief.server_terminal &&
+               other->brief.deployment_id == deployment->id() && other->alloc.task_group() == group.name();
     };
     ledger.check("an unproven version stays within max_parallel",
                  std::ranges::count_if(state.job_allocs(namespace_of(attempt.job_id), attempt.job_id),
