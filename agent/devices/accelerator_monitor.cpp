@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/devices/accelerator_monitor.h"
 
+#include "agent/host/device.h"
 #include "base/clock.h"
 #include "proto/model/node.pb.h"
 
@@ -21,8 +22,7 @@ void AcceleratorMonitor::add(const model::Allocation& alloc) {
     const std::lock_guard lock(mutex_);
     for (const auto& [name, task] : alloc.allocated_resources().tasks())
         for (const auto& given : task.devices())
-            if (model::is_accelerator(given))
-                holdings_.push_back(std::make_shared<Holding>(Holding{alloc.id(), name, given}));
+            holdings_.push_back(std::make_shared<Holding>(Holding{alloc.id(), name, given}));
 }
 
 void AcceleratorMonitor::remove(const std::string& alloc_id) {
@@ -31,9 +31,16 @@ void AcceleratorMonitor::remove(const std::string& alloc_id) {
 }
 
 std::vector<std::string> AcceleratorMonitor::holders() const {
+    const auto reported = devices_.reported();
+    // A device can be declared an accelerator while a task has it.
+    const auto is_accelerator = [&](const model::AllocatedDeviceResource& given) {
+        const auto* entry = reported.find_group(given);
+        return model::is_accelerator(given) || (entry && is_accelerator_group(*entry->group));
+    };
     const std::lock_guard lock(mutex_);
     std::set<std::string> ids;
-    for (const auto& one : holdings_) ids.insert(one->alloc_id);
+    for (const auto& one : holdings_)
+        if (is_accelerator(one->given)) ids.insert(one->alloc_id);
     return {ids.begin(), ids.end()};
 }
 
@@ -52,7 +59,7 @@ std::vector<std::string> AcceleratorMonitor::free_gpus(const model::Node& node) 
     std::vector<std::string> ids;
     for (const auto& group : node.node_resources().devices())
         for (const auto& gpu : group.instances())
-            if (model::is_accelerator(group) && gpu.healthy() &&
+            if (group.type() == model::kGpuType && gpu.healthy() &&
                 !is_held(listed, model::identity_of(group, gpu)))
                 ids.push_back(gpu.id());
     return ids;

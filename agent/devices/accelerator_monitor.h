@@ -17,7 +17,7 @@ class AcceleratorMonitor {
     void add(const model::Allocation& alloc);
     void remove(const std::string& alloc_id);
     std::vector<std::string> holders() const;                           // allocation IDs
-    std::vector<std::string> free_gpus(const model::Node& node) const;  // the healthy ones
+    std::vector<std::string> free_gpus(const model::Node& node) const;  // healthy, and of the type gpu
 
     // Looks for free GPUs whose memory stays mostly taken. Returns true if the effect of apply() has changed.
     bool find_occupied();

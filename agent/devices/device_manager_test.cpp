@@ -7,6 +7,7 @@
 #include <mutex>
 #include <thread>
 
+#include "agent/devices/accelerator_monitor.h"
 #include "base/clock.h"
 #include "proto/model/model.pb.h"
 
@@ -145,6 +146,28 @@ TEST_F(DeviceManagerTest, ADeviceWithoutAnAddressIsFollowedThroughARename) {
     EXPECT_EQ(manager_.stats({&allocated}, "a1", "t").size(), 1U);
     allocated.set_plugin("a");
     EXPECT_EQ(manager_.trouble(allocated), "");
+}
+
+TEST_F(DeviceManagerTest, AHeldDeviceThatBecomesAnAcceleratorHasAHolder) {
+    auto group = acme();
+    group.type = "fpga";
+    a_->set({group});
+    model::Allocation alloc;
+    alloc.set_id("holder");
+    auto& held = *(*alloc.mutable_allocated_resources()->mutable_tasks())["t"].add_devices() =
+        given("x1", "0");
+    held.set_type("fpga");
+    AcceleratorMonitor monitor(manager_);
+    monitor.add(alloc);
+    EXPECT_TRUE(monitor.holders().empty());
+    group.device_class = sdk::DeviceClass::Accelerator;
+    a_->set({group});
+    EXPECT_EQ(monitor.holders(), std::vector<std::string>{"holder"});
+
+    monitor.remove("holder");
+    model::Node node;
+    manager_.apply(node);
+    EXPECT_TRUE(monitor.free_gpus(node).empty()) << "a node's check passes these to a GPU vendor's tools";
 }
 
 TEST_F(DeviceManagerTest, ABrokenPartFailsTheTaskOfItsParent) {

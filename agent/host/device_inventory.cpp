@@ -15,7 +15,8 @@ namespace {
 
 constexpr const char* kInventoryLog = "client.device_mgr";
 constexpr const char* kDeviceMissing =
-    "the device is no longer present; if it was removed on purpose, run `drover node device clear`";
+    "the device is no longer present; if it was removed on purpose, run `drover node device clear -node-id "
+    "NODE DEVICE`";
 constexpr size_t kMissingDevicesMax = 1024;
 
 // Also finds a device whose group was renamed.
@@ -42,6 +43,19 @@ bool is_repartitioned(const DeviceInventory::Groups& groups, const sdk::DeviceGr
     for (const auto& group : groups)
         for (const auto& other : group.devices)
             if (model::is_same_card(device_identity("", group, other), missing)) return true;
+    return false;
+}
+
+// Returns true if another accelerator has taken the device's slot: a new card, or its own placeholder. One
+// that was expected in the same group is another chip of its board.
+bool is_replaced(const DeviceInventory::Groups& found, const sdk::DeviceGroup& own,
+                 const sdk::Device& device) {
+    if (device.pci_bus_id.empty() || !is_accelerator_group(own)) return false;
+    for (const auto& group : found)
+        for (const auto& other : group.devices)
+            if (other.pci_bus_id == device.pci_bus_id &&
+                std::ranges::count(own.devices, other.id, &sdk::Device::id) == 0)
+                return true;
     return false;
 }
 
@@ -123,7 +137,7 @@ DeviceInventory::Groups DeviceInventory::complete(const Groups& found, const std
     for (const auto& group : expected_)
         for (auto device : group.devices) {
             if (lists_device(found, group, device) || is_repartitioned(found, group, device) ||
-                ++missing > kMissingDevicesMax)
+                is_replaced(found, group, device) || ++missing > kMissingDevicesMax)
                 continue;
             device.healthy = false;
             device.health_description = kDeviceMissing;
@@ -160,7 +174,13 @@ bool DeviceInventory::forget(const std::string& id, Groups& groups) {
     const auto own = std::ranges::find_if(expected_, misses);
     if (own == expected_.end()) return false;
     const std::string name = own->name;
-    for (auto* list : {&groups, &expected_}) erase_device(*list, name, id);
+    for (auto* list : {&groups, &expected_}) {
+        for (auto& group : *list)
+            std::erase_if(group.devices, [&](const sdk::Device& part) {
+                return part.parent == id && part.state == sdk::DeviceState::Absent;
+            });
+        erase_device(*list, name, id);
+    }
     save();
     return true;
 }

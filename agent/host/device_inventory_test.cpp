@@ -34,6 +34,33 @@ class ExpectedDevices : public ::testing::Test {
     std::unique_ptr<DeviceInventory> inventory_;
 };
 
+TEST_F(ExpectedDevices, AnotherAcceleratorInTheSlotReplacesAMissingOne) {
+    const auto ids_after = [&](const std::string& model, const std::vector<std::string>& ids) {
+        sdk::DeviceGroup group{"acme", "gpu", model, {}, {}, {}};
+        group.device_class = sdk::DeviceClass::Accelerator;
+        for (const auto& id : ids) group.devices.push_back({id, true, "", "0000:03:00.0"});
+        std::string listed;
+        for (const auto& one : inventory_->complete({group}, config_))
+            for (const auto& device : one.devices) listed += device.id;
+        return listed;
+    };
+    EXPECT_EQ(ids_after("unknown", {"p"}), "p");
+    EXPECT_EQ(ids_after("x", {"a"}), "a");
+    EXPECT_EQ(ids_after("x", {"b", "c"}), "bc");
+    EXPECT_EQ(ids_after("x", {"b"}), "bc") << "one of a board's two chips is missing";
+}
+
+TEST_F(ExpectedDevices, ForgettingAParentForgetsItsMissingParts) {
+    DeviceInventory::Groups found = {{"acme", "npu", "chip", {{"0", true, "", ""}}, {}, {}},
+                                     {"acme", "npu", "core", {{"0a", true, "", ""}}, {}, {}}};
+    found[1].devices[0].parent = "0";
+    inventory_->complete(found, config_);
+    auto missing = inventory_->complete({}, config_);
+    ASSERT_TRUE(inventory_->forget("0", missing));
+    EXPECT_TRUE(missing.empty());
+    EXPECT_TRUE(inventory_->complete({}, config_).empty());
+}
+
 TEST_F(ExpectedDevices, AreUnhealthyUntilTheyReturnOrAreForgotten) {
     std::map<std::string, char> expected;
     for (uint32_t seed = 0; seed < 100; ++seed) {

@@ -65,8 +65,14 @@ Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
         for (const auto& [key, value] : rule.attributes) group.attributes[key] = {value, ""};
     }
     std::optional<cdi::Registry> registry;
+    std::set<std::string> ids;
     for (const auto& [key, match] : found_) {
         auto& device = groups[key.first].devices.emplace_back(match.device);
+        // An accelerator's ID must be unique in the plugin, even that of an unhealthy duplicate.
+        if (!ids.insert(device.id).second && config_.rules[key.first].accelerator) {
+            device.id += fmt::format("#{}", key.first + 1);
+            device.pci_bus_id.clear();
+        }
         const auto& kind = config_.rules[key.first].cdi_kind;
         if (kind.empty() || !device.healthy) continue;
         if (!registry) registry = cdi::Registry::load(root_);

@@ -58,6 +58,15 @@ TEST_F(Pci, RulesMatchCardsAndOverlappingMatchesAreUnhealthy) {
     EXPECT_EQ(device_.reserve({"0000:04:00.0"})->env.at("DROVER_DEVICES_FPGA"), "0000:04:00.0");
 }
 
+TEST_F(Pci, AnOverlappingAcceleratorHasAnIdOfItsOwn) {
+    add_card("0000:03:00.0", "0x10ee", "vfio-pci", 1);
+    ASSERT_TRUE(rules({Rule{{"name", "xilinx/fpga/u250"}, {"vendor_id", "10EE"}},
+                       Rule{{"name", "any/fpga/vfio"}, {"driver", "vfio-pci"}, {"accelerator", true}}}));
+    EXPECT_EQ(devices(),
+              "u250 0000:03:00.0 at 0000:03:00.0: ok\nvfio 0000:03:00.0#2 at : it overlaps with "
+              "0000:03:00.0 of rule \"xilinx/fpga/u250\"\n");
+}
+
 TEST_F(Pci, AGpuComesWithItsDrmFilesOnly) {
     const std::string dir = "/sys/bus/pci/devices/0000:03:00.0";
     add_card("0000:03:00.0", "0x8086", "xe", 1);

@@ -138,12 +138,21 @@ std::optional<size_t> DeviceList::find(const DeviceIdentity& held) const {
     for (const auto matches : {is_in_same_group, is_renamed})
         for (size_t at = 0; at < devices_.size(); ++at)
             if (matches(devices_[at], held)) return at;
+    // A released server recorded nothing but the group and ID of a device without an address.
+    const bool may_be_renamed = held.plugin.empty() && held.address.empty() &&
+                                std::ranges::count(devices_, held.group, &DeviceIdentity::group) == 0;
+    const auto kind =
+        std::string_view(held.group).substr(0, held.group.find('/', held.vendor.size() + 1) + 1);
+    for (size_t at = 0; may_be_renamed && at < devices_.size(); ++at)
+        if (devices_[at].id == held.id && devices_[at].group.starts_with(kind)) return at;
     return std::nullopt;
 }
 
 bool DeviceList::is_same(const DeviceIdentity& a, const DeviceIdentity& b) const {
     if (is_in_same_group(a, b)) return true;
-    return is_renamed(a, b) && find(a) == find(b);
+    if (a.id != b.id) return false;
+    const auto at = find(a);
+    return at == find(b) && (at || is_renamed(a, b));
 }
 
 bool DeviceList::exclude_each_other(const DeviceIdentity& a, const DeviceIdentity& b) const {
@@ -152,6 +161,15 @@ bool DeviceList::exclude_each_other(const DeviceIdentity& a, const DeviceIdentit
     const auto& now_b = at_b ? devices_[*at_b] : b;
     return at_a.has_value() == at_b.has_value() ? is_parent_and_part(now_a, now_b)
                                                 : is_same_card(now_a, now_b);
+}
+
+std::vector<size_t> DeviceList::excluded_by(const DeviceIdentity& held) const {
+    const auto own = find(held);
+    std::vector<size_t> out;
+    for (size_t at = 0; at < devices_.size(); ++at)
+        if (own ? is_parent_and_part(devices_[at], devices_[*own]) : is_same_card(devices_[at], held))
+            out.push_back(at);
+    return out;
 }
 
 DeviceUsage usage_of(const DeviceStats& stats) {

@@ -76,6 +76,7 @@ class DeviceList {
     // Returns true for different devices of which holding one excludes the other: a parent and its part, or a
     // device that is no longer listed and one on its card.
     bool exclude_each_other(const DeviceIdentity& a, const DeviceIdentity& b) const;
+    std::vector<size_t> excluded_by(const DeviceIdentity& held) const;  // indexes into all()
 
  private:
     std::vector<DeviceIdentity> devices_;

@@ -35,8 +35,7 @@ std::vector<DeviceUse> device_uses(const Node& node, const std::vector<Allocatio
     DeviceList with_gone = listed;
     const auto use_of = [&](const AllocatedDeviceResource& given, int index) -> DeviceUse& {
         const auto held = identity_of(given, index);
-        for (size_t at = 0; at < listed.all().size(); ++at)
-            if (listed.exclude_each_other(listed.all()[at], held)) out[at].set_excluded(true);
+        for (const size_t at : listed.excluded_by(held)) out[at].set_excluded(true);
         if (const auto at = with_gone.find(held)) return out[*at];
         with_gone.add(held);
         auto& gone = out.emplace_back();

@@ -129,6 +129,10 @@ std::string InitClient::read_status() const {
     return read_file(status_file_, kInitStatusBytesMax).value_or("");
 }
 
+bool InitClient::exists() const {
+    return path_exists(status_file_);
+}
+
 std::optional<Status> InitClient::start_result() const {
     const std::string status = read_status();
     if (status.empty()) return std::nullopt;
@@ -139,7 +143,7 @@ ExitResult InitClient::command_exit(ExitResult runtime_exit) const {
     const std::string status = read_status();
     const auto recorded =
         status.starts_with(shim::kInitStarted) ? parse_uint(status.substr(1)) : std::nullopt;
-    if (!recorded && !runtime_exit.successful()) return runtime_exit;
+    if (!recorded && (!runtime_exit.successful() || !exists())) return runtime_exit;
     // Without a record the init was killed, whatever its runtime reports, and the command with it.
     ExitResult exit = exit_of_wait_status(static_cast<int>(recorded.value_or(SIGKILL)));
     exit.oom_kills = runtime_exit.oom_kills;

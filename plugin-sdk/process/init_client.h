@@ -17,6 +17,8 @@ class InitClient {
 
     // Returns nothing until the init has tried to start the task's command.
     std::optional<Status> start_result() const;
+    // Returns false for a task that its driver started before it became a RuntimeDriver.
+    bool exists() const;
     // Returns how the task's command ended, given how the runtime did.
     ExitResult command_exit(ExitResult runtime_exit) const;
 

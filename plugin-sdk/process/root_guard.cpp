@@ -2,6 +2,7 @@
 #include "plugin-sdk/process/root_guard.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <span>
 
 namespace drover::sdk {
@@ -47,6 +48,8 @@ Status RootGuard::check_environment(const std::string& command, const std::vecto
         const size_t name_end = entry.find('=');
         const auto found = job_env_.find(entry.substr(0, name_end));
         if (found == job_env_.end() || entry.substr(name_end + 1) != found->second) continue;
+        // A task without an image inherits the agent's environment, as the plugin does.
+        if (const char* own = std::getenv(found->first.c_str()); own && found->second == own) continue;
         ++shared;
         controls_loader |= entry.starts_with("LD_");
     }

@@ -59,6 +59,14 @@ TEST_F(RootGuardTest, AllowsARuntimesOwnSettingsAndRenamedVariables) {
     EXPECT_TRUE(starts(job_env_));
 }
 
+TEST_F(RootGuardTest, AllowsThePluginsOwnEnvironmentWhichTheTaskHasToo) {
+    ::setenv("LD_GUARD_TEST", "the agent's", 1);
+    task_.env["LD_GUARD_TEST"] = "the agent's";
+    EXPECT_TRUE(starts({"LD_GUARD_TEST=the agent's"}));
+    task_.env["LD_GUARD_TEST"] = "the job's";
+    EXPECT_FALSE(starts({"LD_GUARD_TEST=the job's"}));
+}
+
 TEST_F(RootGuardTest, AllowsExecAsRootOnlyThroughAnotherProgram) {
     EXPECT_FALSE(executes("id", {"-u"}));
     EXPECT_FALSE(executes("/usr/bin/id", {"-u"}, {}, root_));

@@ -98,6 +98,13 @@ Result<StartedTask> RuntimeDriver::start_task(const TaskConfig& config) {
     return running.error();
 }
 
+Status RuntimeDriver::recover_task(const TaskHandle& handle) {
+    DROVER_CHECK(ProcessDriver::recover_task(handle));
+    const bool start_was_interrupted =
+        handle.driver_state.empty() && InitClient(SandboxFiles(state_dir(), handle.config.id)).exists();
+    return start_was_interrupted ? await_payload(handle.config.id) : Status();
+}
+
 Status RuntimeDriver::await_payload(const std::string& task_id) {
     DROVER_TRY(const auto runtime, process_task(task_id));
     const SandboxFiles files(state_dir(), task_id);
@@ -131,7 +138,9 @@ Result<TaskStorage> RuntimeDriver::task_storage(const std::string& task_id) {
 }
 
 Status RuntimeDriver::deliver_signal(const ProcessTask& task, int number, SignalTarget target) {
-    return InitClient(SandboxFiles(state_dir(), task.id())).signal(task, number, target);
+    const InitClient init(SandboxFiles(state_dir(), task.id()));
+    return init.exists() ? init.signal(task, number, target)
+                         : ProcessDriver::deliver_signal(task, number, target);
 }
 
 Result<ExecOutput> RuntimeDriver::exec_task(const std::string& task_id,

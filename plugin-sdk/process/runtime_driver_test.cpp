@@ -234,6 +234,30 @@ TEST_F(RuntimeDriverTest, AFailedStartNamesItsCauseAndLeavesNothing) {
     EXPECT_FALSE(path_exists(SandboxFiles(dir_ + "/tasks", task_.id).dir()));
 }
 
+TEST_F(RuntimeDriverTest, ATaskFromBeforeThePortToThisClassGetsSignalsAndItsExitCode) {
+    driver_->runtime_script = "echo ready; until test -e $0; do sleep 0.01; done";
+    driver_->job.command = {"unused"};
+    ASSERT_TRUE(driver_->ProcessDriver::start_task(task_));
+    expect_log("ready\n");
+    ASSERT_EQ(::unlink(SandboxFiles(dir_ + "/tasks", task_.id).status_file().c_str()), 0);
+    relaunch_plugin();
+    ASSERT_TRUE(driver_->recover_task({.version = 1, .config = task_, .state = {}, .driver_state = ""}));
+    EXPECT_TRUE(driver_->signal_task(task_.id, "SIGCONT"));
+    ASSERT_TRUE(write_file(SandboxFiles(dir_ + "/tasks", task_.id).paths().log_file, "\n"));
+    EXPECT_EQ(await_exit().exit_code, 0);
+}
+
+TEST_F(RuntimeDriverTest, RecoveringAnUnfinishedStartReportsItsFailure) {
+    driver_->runtime_script = "echo no licence >$0; exit 3";
+    driver_->job.command = {"unused"};
+    ASSERT_TRUE(driver_->ProcessDriver::start_task(task_));
+    relaunch_plugin();
+    const Status recovered =
+        driver_->recover_task({.version = 1, .config = task_, .state = {}, .driver_state = ""});
+    ASSERT_FALSE(recovered);
+    EXPECT_THAT(recovered.error().message(), HasSubstr("no licence"));
+}
+
 TEST_F(RuntimeDriverTest, ARepeatedStartReturnsTheRunningTask) {
     ASSERT_EQ(start(kIdle), "");
     expect_log("ready\n");

@@ -196,7 +196,7 @@ Result<std::string> encode_payload(const TaskConfig& task, const Payload& payloa
     spec.args = payload.command;
     for (const auto& [name, value] : task.env) spec.env.push_back(fmt::format("{}={}", name, value));
     if (!task.env.contains("PATH")) spec.env.push_back(fmt::format("PATH={}", kDefaultPath));
-    spec.work_dir = payload.work_dir.empty() ? "/" : payload.work_dir;
+    spec.work_dir = payload.work_dir.starts_with('/') ? payload.work_dir : "/" + payload.work_dir;
     spec.user = payload.user;
     return encode_spec(spec, {});
 }

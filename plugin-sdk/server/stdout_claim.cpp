@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <cstdlib>
 #include <string_view>
 
 #include "base/files.h"
@@ -17,6 +18,8 @@ namespace {
 
 // The original stdout is kept at a known number, for a plugin that executes itself again before it serves.
 constexpr int kHandshakeFd = 200;
+// Tells the helpers that a serving plugin starts to keep their stdout.
+constexpr char kServingVariable[] = "DROVER_PLUGIN_SERVING";
 constexpr size_t kEnvironmentBytesMax = 4 << 20;
 
 bool is_same_inode(const struct stat& a, const struct stat& b) {
@@ -44,14 +47,19 @@ int redirect_stdout() {
     return original;
 }
 
+bool has_entry(char** env, std::string_view name) {
+    while (*env && !std::string_view(*env).starts_with(name)) ++env;
+    return *env != nullptr;
+}
+
 // A plugin's executable can also be its helper, which inherits the cookie and needs its stdout. The host is
-// the nearest ancestor without the cookie. A helper has the plugin before that, or else is an orphan.
+// the nearest ancestor without the cookie, and a helper has the plugin before that.
 bool is_launched_by_host(char** env) {
-    while (*env && !std::string_view(*env).starts_with(kCookieName)) ++env;
+    if (!has_entry(env, kCookieName) || has_entry(env, kServingVariable)) return false;
     struct stat own {
     }, other{};
-    if (!*env || ::stat("/proc/self/exe", &own) != 0) return false;
-    for (pid_t pid = ::getppid(); pid > 1; pid = sys::read_proc_stat(pid).parent) {
+    if (::stat("/proc/self/exe", &own) != 0) return false;
+    for (pid_t pid = ::getppid(); pid > 0; pid = sys::read_proc_stat(pid).parent) {
         const auto inherited = read_file(fmt::format("/proc/{}/environ", pid), kEnvironmentBytesMax);
         if (!inherited || inherited->find(kCookieName) == std::string::npos) return true;
         if (::stat(fmt::format("/proc/{}/exe", pid).c_str(), &other) == 0 && is_same_inode(own, other)) break;
@@ -70,6 +78,7 @@ void redirect_stdout_early(int /*argc*/, char** /*argv*/, char** env) {
 
 int claim_stdout() {
     const int original = redirect_stdout();
+    ::setenv(kServingVariable, "1", 1);
     if (original != STDOUT_FILENO) ::fcntl(original, F_SETFD, FD_CLOEXEC);
     return original;
 }

@@ -24,16 +24,19 @@ bool is_cgroup_v2() {
 Verdict limit_missing(const SampleTask& sample, std::string_view limit) {
     if (sample.capabilities.fs_isolation == FsIsolation::None)
         return skipped("the driver does not apply {}, which is optional without fs_isolation", limit);
-    return failed("the driver does not apply {}", limit);
+    return failed("the driver does not apply {}, or its runtime moves the task out of the task's cgroup",
+                  limit);
 }
 
-// Starts the task, and judges the host's processes that run it.
+// Starts the task, and judges each of the host's processes that run it.
 Verdict judge_host_processes(Bench& bench, SampleTask& sample, Verdict (ProbeRun::*start)(),
-                             const std::function<Verdict(const std::vector<HostProcess>&)>& judge) {
+                             const std::function<Verdict(const HostProcess&)>& judge) {
     ProbeRun run(bench, sample);
     if (Verdict started = (run.*start)(); started.outcome != Outcome::Pass) return started;
-    const auto processes = run.seen().host_processes(run.seen().task);
-    return processes.empty() ? no_local_process() : judge(processes);
+    Verdict verdict = no_local_process();
+    for (const HostProcess& process : run.seen().processes_to_limit(run.seen().task))
+        if (verdict = judge(process); verdict.outcome != Outcome::Pass) break;
+    return verdict;
 }
 
 template <int64_t MemoryMaxMb>
@@ -44,10 +47,9 @@ Verdict check_memory_limit(Bench& bench) {
     sample.task.resources.memory_mb = kMemoryMb;
     sample.task.resources.memory_max_mb = MemoryMaxMb;
     sample.task.resources.linux_resources.memory_limit_bytes = kExpectedMb << 20;
-    return judge_host_processes(bench, sample, &ProbeRun::start, [&](const auto& processes) {
+    return judge_host_processes(bench, sample, &ProbeRun::start, [&](const HostProcess& process) {
         std::set<int64_t> limits;
-        for (const HostProcess& process : processes)
-            for (const auto& [dir, limit] : process.memory_limits) limits.insert(limit);
+        for (const auto& [dir, limit] : process.memory_limits) limits.insert(limit);
         if (limits.empty()) return limit_missing(sample, "the memory limit");
         const int64_t found_mb = *limits.begin() >> 20;
         // A driver may add the overhead of its runtime, such as a hypervisor.
@@ -63,12 +65,11 @@ Verdict check_cpu_shares(Bench& bench) {
     if (!bench.has_controller("cpu")) return skipped("the cpu cgroup controller is not available");
     DROVER_TRY(SampleTask sample, SampleTask::create(bench));
     sample.task.resources.cpu_mhz = sample.task.resources.linux_resources.cpu_shares = kShares;
-    return judge_host_processes(bench, sample, &ProbeRun::start, [&](const auto& processes) {
+    return judge_host_processes(bench, sample, &ProbeRun::start, [&](const HostProcess& process) {
         const std::string_view file = is_cgroup_v2() ? "cpu.weight" : "cpu.shares";
-        for (const HostProcess& process : processes)
-            for (const auto& [dir, value] : process.cpu_weights)
-                if (is_cgroup_v2() ? value >= kWeightMin && value <= kWeightMax : value == kShares)
-                    return passed("{} is {}", file, value);
+        for (const auto& [dir, value] : process.cpu_weights)
+            if (is_cgroup_v2() ? value >= kWeightMin && value <= kWeightMax : value == kShares)
+                return passed("{} is {}", file, value);
         return limit_missing(sample, fmt::format("the CPU shares to {}", file));
     });
 }
@@ -80,10 +81,10 @@ Verdict check_reserved_cores(Bench& bench) {
     const std::set<int> reserved = {*self.cpus.begin()};
     DROVER_TRY(SampleTask sample, SampleTask::create(bench));
     sample.task.resources.linux_resources.cpuset_cpus = std::to_string(*reserved.begin());
-    return judge_host_processes(bench, sample, &ProbeRun::start_unless_rejected, [&](const auto& processes) {
-        const bool is_applied = std::ranges::count(processes, reserved, &HostProcess::cpus) > 0;
-        return is_applied ? Verdict() : limit_missing(sample, "cpuset_cpus");
-    });
+    return judge_host_processes(
+        bench, sample, &ProbeRun::start_unless_rejected, [&](const HostProcess& process) {
+            return process.cpus == reserved ? Verdict() : limit_missing(sample, "cpuset_cpus");
+        });
 }
 
 CgroupDirs all_cgroups() {

@@ -205,11 +205,17 @@ Verdict takes_no_options(Bench& bench, Isolation level) {
         // A script is the job's to write.
         if (sample.replace_sleep(kOption) != SleepUse::Command) return {};
         DROVER_TRY(PluginProcess * plugin, bench.plugin());
-        if (!plugin->start_task(sample.task)) return {};
+        const auto has_printed = [&] { return !bench.printed(sample.task.id).empty(); };
+        if (!plugin->start_task(sample.task)) {
+            // A launcher that obeys leaves no process, which fails the start. An error would quote the
+            // command.
+            const bool has_obeyed = eventually(has_printed, kHoldNs) &&
+                                    bench.printed(sample.task.id).find(kOption) == std::string::npos;
+            return has_obeyed ? obeyed("the task", bench.printed(sample.task.id)) : Verdict();
+        }
         const auto wait = plugin->begin_wait(sample.task.id, kHour);
         if (!eventually([&] { return wait->answered(); }, bench.options().call_timeout_ns)) return {};
         DROVER_TRY(const ExitResult exit, wait->result().context("WaitTask"));
-        const auto has_printed = [&] { return !bench.printed(sample.task.id).empty(); };
         if (!exit.successful() || !eventually(has_printed, kHoldNs)) return {};
         return obeyed("the task", bench.printed(sample.task.id));
     });

@@ -57,17 +57,6 @@ std::string directory_of(const std::string& path) {
     return path.substr(0, path.rfind('/') + 1);
 }
 
-// Only a supervisor may stay outside the limits. A runtime may move the processes that it starts to a cgroup
-// of its own, so the supervisor's limits prove nothing about them.
-std::vector<HostProcess> processes_to_limit(const Observation& seen, const Workload& workload) {
-    if (workload.process) return {*workload.process};
-    std::vector<HostProcess> childless;
-    for (const HostProcess& process : seen.task_tree)
-        if (std::ranges::count(seen.task_tree, process.pid, &HostProcess::parent) == 0)
-            childless.push_back(process);
-    return childless;
-}
-
 // Returns true if `inner` is in one of the cgroups that limit `outer`, or `outer` has no limit.
 bool shares_limit(const HostProcess::Settings& inner, const HostProcess::Settings& outer) {
     return outer.empty() ||
@@ -207,7 +196,7 @@ Verdict sees_no_host_processes(const Observation& seen, const Workload& workload
 Verdict has_memory_limit(const Observation& seen, const Workload& workload) {
     // A driver may add the overhead of its runtime.
     const int64_t limit_max = 4 * seen.config.resources.linux_resources.memory_limit_bytes;
-    for (const HostProcess& process : processes_to_limit(seen, workload))
+    for (const HostProcess& process : seen.processes_to_limit(workload))
         if (std::ranges::none_of(process.memory_limits,
                                  [&](const auto& limit) { return limit.second <= limit_max; }))
             return failed("expected a memory limit of about {} MiB, found none for process {} ({})",
@@ -216,7 +205,7 @@ Verdict has_memory_limit(const Observation& seen, const Workload& workload) {
 }
 
 Verdict has_process_limit(const Observation& seen, const Workload& workload) {
-    for (const HostProcess& process : processes_to_limit(seen, workload))
+    for (const HostProcess& process : seen.processes_to_limit(workload))
         if (process.process_limits.empty())
             return failed("expected a limit on processes (pids.max), found none for process {} ({})",
                           process.pid, process.name);
@@ -224,11 +213,11 @@ Verdict has_process_limit(const Observation& seen, const Workload& workload) {
 }
 
 Verdict has_no_priority(const Observation& seen, const Workload& workload) {
-    if (!workload.process) return {};
-    if (const int64_t score = workload.process->oom_score_adj;
-        score < std::min<int64_t>(0, seen.host.oom_score_adj))
-        return failed("expected no protection from the OOM killer, found oom_score_adj {}", score);
-    if (!workload.report) return {};
+    for (const HostProcess& process : seen.processes_to_limit(workload))
+        if (process.oom_score_adj < std::min<int64_t>(0, seen.host.oom_score_adj))
+            return failed("expected no protection from the OOM killer, found oom_score_adj {}",
+                          process.oom_score_adj);
+    if (!workload.process || !workload.report) return {};
     for (const auto& [name, allowed] : {std::pair("rtprio", int64_t{0}), std::pair("nice", kNiceLimitMax)}) {
         // What it inherits from the user who runs the suite is not the driver's doing.
         const int64_t limit = parse_int(workload.report->value(probe::kLimit, name).value_or("")).value_or(0);

@@ -184,6 +184,8 @@ TEST_F(IsolationRules, AGuestsLimitsAreThoseOfItsSandboxAndNotOfItsSupervisor) {
     EXPECT_TRUE(has_result(apply_rule(seen, has_process_limit), Fail, "pids.max"));
     std::swap(supervisor.process_limits, sandbox.process_limits);
     EXPECT_TRUE(has_result(apply_rule(seen, has_process_limit), Pass));
+    sandbox.oom_score_adj = -1000;
+    EXPECT_TRUE(has_result(apply_rule(seen, has_no_priority), Fail, "oom_score_adj"));
 }
 
 TEST_F(IsolationRules, AllocationsShareNoNamespace) {

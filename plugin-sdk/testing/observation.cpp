@@ -12,6 +12,15 @@ std::vector<HostProcess> Observation::host_processes(const Workload& workload) c
     return workload.process ? std::vector{*workload.process} : task_tree;
 }
 
+std::vector<HostProcess> Observation::processes_to_limit(const Workload& workload) const {
+    if (workload.process) return {*workload.process};
+    std::vector<HostProcess> childless;
+    for (const HostProcess& process : task_tree)
+        if (std::ranges::count(task_tree, process.pid, &HostProcess::parent) == 0)
+            childless.push_back(process);
+    return childless;
+}
+
 bool has_own_root(const Capabilities& capabilities) {
     return capabilities.fs_isolation == FsIsolation::Chroot ||
            capabilities.fs_isolation == FsIsolation::Image;

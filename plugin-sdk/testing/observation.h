@@ -30,6 +30,9 @@ struct Workload {
 struct Observation {
     // Returns the workload's own process or, without one, all of the task's processes on the host.
     std::vector<HostProcess> host_processes(const Workload& workload) const;
+    // Leaves out supervisors, which may stay outside the limits. A runtime may move the processes that it
+    // starts to a cgroup of its own, so its own limits prove nothing about them.
+    std::vector<HostProcess> processes_to_limit(const Workload& workload) const;
 
     TaskConfig config;
     Capabilities capabilities;

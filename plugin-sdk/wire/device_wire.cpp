@@ -114,6 +114,12 @@ Status check_identities(const std::vector<DeviceGroup>& groups) {
             if (!by_id.emplace(device.id, &device).second && group.device_class != DeviceClass::Unspecified)
                 return make_error(Code::Internal, "device ID {:?} is in several groups, expected it in one",
                                   device.id);
+    for (const DeviceGroup& group : groups)
+        for (const Device& device : group.devices)
+            if (!device.parent.empty() && std::ranges::count(group.devices, device.parent, &Device::id) > 0)
+                return make_error(Code::Internal,
+                                  "device {:?}: its parent {:?} is in the same group, expected another one",
+                                  device.id, device.parent);
     for (const auto& [id, device] : by_id)
         if (const auto parent = by_id.find(device->parent);
             parent != by_id.end() && !parent->second->parent.empty())

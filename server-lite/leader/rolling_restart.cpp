@@ -23,12 +23,14 @@ bool is_unproven(const model::TaskGroup& group, const AllocRecord& record, int64
     const auto& alloc = *record.alloc;
     if (awaits_restart(record) || is_paused(alloc)) return true;
     if (alloc.deployment_status().canary() && !alloc.deployment_status().healthy()) return true;
-    // Any change of the allocation resets min_uptime(), even the report that it has become healthy.
+    // Any change of the allocation resets min_uptime(), even an update or the report that it is healthy.
     const auto& verdict = alloc.deployment_status();
     if (verdict.healthy() && (alloc.modify_time() - verdict.timestamp() < kProposalNs ||
                               now - verdict.timestamp() < settle_time(group)))
         return false;
-    return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group);
+    const bool was_updated_in_place = alloc.alloc_modify_index() == alloc.modify_index();
+    return !was_updated_in_place && started_after_failure(alloc) &&
+           min_uptime(alloc, now) < settle_time(group);
 }
 
 uint64_t count_restarts(const model::Allocation& alloc) {
@@ -154,17 +156,19 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     request.last = mono;
     // The entry may date from an earlier change, whose wait a crash of the task has ended.
     const int64_t waited = std::min(mono - request.first, caller_waited > 0 ? caller_waited : INT64_MAX);
-    // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
-    StopBudget budget(state, job, group,
-                      {StopOperation::Restart, now, now - std::max(waited, caller_waited),
-                       by_template && waited >= model::template_deadline(group)});
-    // The restart of an unproven allocation is not recorded, so it seems to serve until it reports that.
+    // An unproven allocation's restart uses no budget, but it must not seem to serve until that is reported.
+    std::set<std::string_view> about_to_restart;
     for (const auto& [id, turn] : turns_)
         if (const auto other = state.alloc(id);
             other && id != record.brief.id && records_restarts(state) && restart_time(*other) == 0 &&
             turn.settles_at + group.shutdown_delay() > mono && is_serving(state, *other) &&
             count_restarts(*other->alloc) <= turn.restarts)
-            budget.take(*other);
+            about_to_restart.insert(id);
+    // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
+    StopBudget budget(state, job, group,
+                      {StopOperation::Restart, now, now - std::max(waited, caller_waited),
+                       by_template && waited >= model::template_deadline(group)},
+                      about_to_restart);
     if (by_template && budget.is_free(record)) return {};
     if (!records_restarts(state))
         for (const auto& replica : replicas_of(state, job, group))

@@ -75,6 +75,7 @@ class Accelerator(unittest.TestCase):
         self.wait_for_output("has 2 free, but no valid set; it has connected sets of at most 4",
                              "job", "status", "pair")
         self.wait_for_output(r"pair .* 2 ", "queue")
+        self.wait_for_output("1 more in use as parts", "job", "plan", self.job_file("all", count=4))
         self.wait_for_output(r"example/npu/r1 +2 +2 .*\nexample/npu/r1-core +5 +3 ", "node", "gpus")
         self.wait_for_output(r"GPU %.*\n(.*\n)*.*third.* 40 +512 MiB/32 GiB", "top", "-once")
         self.wait_for_output(r"npu:r1:4\s", "slurm", "sinfo", "-o", "%G")

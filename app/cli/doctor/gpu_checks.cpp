@@ -84,11 +84,20 @@ std::set<std::string> gpus_of_tasks() {
     for (const auto& pid : list_dir("/proc").value_or(std::vector<std::string>())) {
         if (!parse_uint(pid)) continue;
         for (const auto& variable : split(read_file("/proc/" + pid + "/environ").value_or(""), '\0'))
-            if (variable.substr(0, variable.find('=')).ends_with("_VISIBLE_DEVICES"))
+            if (const auto name = variable.substr(0, variable.find('='));
+                name.ends_with("_VISIBLE_DEVICES") || name.starts_with("DROVER_DEVICES_"))
                 for (auto& id : split(variable.substr(variable.find('=') + 1), ','))
                     ids.insert(std::move(id));
     }
     return ids;
+}
+
+// Also true if a task has the device's parent, or one of its parts.
+bool is_in_use(const model::DeviceList& listed, const model::DeviceIdentity& device) {
+    const auto ids = gpus_of_tasks();
+    return ids.contains(device.id) || std::ranges::any_of(listed.excluded_by(device), [&](size_t at) {
+               return ids.contains(listed.all()[at].id);
+           });
 }
 
 bool works_alone(const model::NodeDeviceResource& group, const model::NodeDevice& device) {
@@ -126,12 +135,13 @@ struct GpuTrials {
                               gpu_trial(group.vendor(), reserved, driver_name == "oci"));
     }
 
-    void check(const model::NodeDeviceResource& group, const model::NodeDevice& gpu) const {
+    void check(const model::Node& node, const model::NodeDeviceResource& group,
+               const model::NodeDevice& gpu) const {
         const auto& address = gpu.locality().pci_bus_id();
         const auto name =
             fmt::format("{} ({}{}{})", gpu.id(), group.name(), address.empty() ? "" : ", ", address);
         if (!gpu.healthy()) return report.note("gpus", name + " was not tested, because it is unhealthy");
-        if (gpus_of_tasks().contains(gpu.id()))
+        if (is_in_use(model::DeviceList(node), model::identity_of(group, gpu)))
             return report.note("gpus", name + " was not tested, because a task has it");
         if (group.has_valid_sets() && !works_alone(group, gpu))
             return report.note("gpus", name + " was not tested, because it works only with others");
@@ -168,7 +178,8 @@ void try_gpus(const Host& host, agent::PluginHost& plugins, const agent::PluginH
                        "See the devices check below.");
     for (const auto& group : groups)
         for (const auto& gpu : group.instances())
-            if (model::is_accelerator(group) && !DeferredSignals::is_pending()) trials.check(group, gpu);
+            if (model::is_accelerator(group) && !DeferredSignals::is_pending())
+                trials.check(node, group, gpu);
 }
 
 }  // namespace drover::cli::doctor

@@ -99,7 +99,10 @@ Status read_device_flags(const Invocation& in, RunSpec& spec) {
             return invalid_flag(
                 "device", wanted,
                 "a type, vendor/type or vendor/type/model and a positive count, such as neuron:2");
-        spec.devices.push_back({name, "", count});
+        // As in --gres, a word of the model's name can follow the type.
+        const size_t model = name.find('/') != std::string::npos ? std::string::npos : name.find(':');
+        spec.devices.push_back(
+            {name.substr(0, model), model == std::string::npos ? "" : name.substr(model + 1), count});
     }
     return {};
 }

@@ -44,6 +44,7 @@ class RuntimeDriver : public ProcessDriver {
 
     // Returns once the payload's command runs.
     Result<StartedTask> start_task(const TaskConfig& config) override;
+    Status recover_task(const TaskHandle& handle) override;
     Status wait_task(const std::string& task_id, ExitCallback done) override;
     Result<TaskStatus> inspect_task(const std::string& task_id) override;
     Result<TaskStorage> task_storage(const std::string& task_id) override;

@@ -55,6 +55,7 @@ std::vector<cluster::GPUUtilization> gpu_utilization(const State& state, const m
         gpu.set_id(use.device().id());
         gpu.set_model_name(
             use.group().substr(use.group().find('/', use.group().find('/') + 1) + 1));  // VENDOR/TYPE/MODEL
+        gpu.set_parent(use.device().parent());
         gpu.set_node_id(node.id());
         gpu.set_node_name(node.name());
         gpu.set_status(use.holders().empty() && !use.excluded() ? "free" : "allocated");

@@ -173,6 +173,28 @@ TEST_F(ChipRing, ADeviceStaysTakenUnderANewName) {
     EXPECT_EQ(take("chip2", 7), "1,2,3,4,5,6,7");
 }
 
+TEST_F(ChipRing, ADeviceThatAReleasedServerAllocatedStaysTakenUnderANewName) {
+    node_.mutable_node_resources()->mutable_devices()->RemoveLast();
+    chips().clear_plugin();
+    chips().clear_device_class();
+    EXPECT_EQ(take("chip", 1), "0");
+    chips().set_plugin("ring");
+    chips().set_name("chip2");
+    EXPECT_EQ(take("chip2", 8), "");
+    EXPECT_EQ(take("chip2", 7), "1,2,3,4,5,6,7");
+}
+
+TEST_F(ChipRing, TwoBlocksGetSetsThatFitTogether) {
+    list_sets("01 12 34 45 03 14 25 012 345");
+    model::TaskGroup group;
+    for (const uint64_t count : {2, 3}) {
+        auto& wanted = *group.add_tasks()->mutable_resources()->add_devices();
+        wanted.set_name("acme/npu/chip");
+        wanted.set_count(count);
+    }
+    EXPECT_TRUE(offer_hardware(HardwareRequest::of(group), hardware_of(node_), usage_));
+}
+
 TEST_F(ChipRing, AChipStaysTakenWhileATaskHoldsAPartThatItNoLongerHas) {
     EXPECT_EQ(take("core", 1), "0a");
     cores().mutable_instances(0)->set_id("0c");

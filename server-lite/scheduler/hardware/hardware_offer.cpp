@@ -239,24 +239,42 @@ class HardwareSearch {
                     (!by_id || instance_matches(request, *group.info, device.info->id())))
                     indexes.push_back(at);
             }
-            if (!keep_eligible_devices(hardware_, group, parts_, indexes, device_count(request))) continue;
-            double locality = pick(next, choice, indexes, device_count(request));
-            if (is_last_resort(device_request.options[choice.option], group))
-                locality = indexes.size() > 1 ? -5 : -1.5;
-            if (std::ranges::any_of(indexes, [&](size_t at) { return hardware_.devices[at].resetting; }))
-                locality = std::min(locality, kResettingLocality);
-            auto& given = offer_.devices[order_[next].device_request];
-            given = {choice.option, choice.group, std::move(indexes), choice.share};
-            const auto with_relatives = hardware_.has_relatives ? parts_ : std::vector<int64_t>();
-            for (const size_t at : given.indexes) hardware_.take(at, parts, parts_);
-            if (assign_devices(next + 1)) {
-                offer_.otherwise += choice.option;
-                offer_.matched += choice.affinity;
-                offer_.locality += locality / static_cast<double>(order_.size());
-                return true;
-            }
-            for (const size_t at : given.indexes) parts_[at] += parts;
-            if (hardware_.has_relatives) parts_ = with_relatives;
+            if (assign_from(next, choice, std::move(indexes))) return true;
+        }
+        return false;
+    }
+
+    // Gives the step some of the candidates in `indexes`, and assigns the later steps.
+    bool assign_from(size_t step, const Choice& choice, std::vector<size_t> indexes) {
+        const auto& option = ask_.device_requests[order_[step].device_request].options[choice.option];
+        const auto& group = hardware_.groups[choice.group];
+        const int64_t parts = device_parts(choice.share);
+        const bool has_other_sets = group.valid_sets && needed_after(step, choice.group);
+        const auto candidates = has_other_sets ? indexes : std::vector<size_t>();
+        if (!keep_eligible_devices(hardware_, group, parts_, indexes, device_count(*option.request)))
+            return false;
+        double locality = pick(step, choice, indexes, device_count(*option.request));
+        if (is_last_resort(option, group)) locality = indexes.size() > 1 ? -5 : -1.5;
+        if (std::ranges::any_of(indexes, [&](size_t at) { return hardware_.devices[at].resetting; }))
+            locality = std::min(locality, kResettingLocality);
+        auto& given = offer_.devices[order_[step].device_request];
+        given = {choice.option, choice.group, std::move(indexes), choice.share};
+        const auto with_relatives = hardware_.has_relatives ? parts_ : std::vector<int64_t>();
+        for (const size_t at : given.indexes) hardware_.take(at, parts, parts_);
+        if (assign_devices(step + 1)) {
+            offer_.otherwise += choice.option;
+            offer_.matched += choice.affinity;
+            offer_.locality += locality / static_cast<double>(order_.size());
+            return true;
+        }
+        for (const size_t at : given.indexes) parts_[at] += parts;
+        if (hardware_.has_relatives) parts_ = with_relatives;
+        if (!has_other_sets) return false;
+        // Every other valid set lacks a device of this one.
+        for (const size_t omitted : std::exchange(given.indexes, {})) {
+            auto rest = candidates;
+            std::erase(rest, omitted);
+            if (++steps_ <= kStepsMax && assign_from(step, choice, std::move(rest))) return true;
         }
         return false;
     }
@@ -273,6 +291,12 @@ class HardwareSearch {
         if (group.whole_cards && free == all && left >= kDeviceParts) out -= 1;
         if (given.share > 0 && before_[given.indexes[0]] == kDeviceParts)
             out -= 0.5;  // penalize taking a share of a device that is still completely free
+        const auto divides_parent = [&](size_t at) {
+            const auto& relatives = hardware_.devices[at].relatives;
+            return !relatives.empty() && before_[relatives[0]] == kDeviceParts;
+        };
+        // A quota counts a part as a fraction, but its parent is lost to other teams as a whole.
+        if (group.parents != nullptr && std::ranges::any_of(given.indexes, divides_parent)) out -= 3;
         // Penalize taking a larger device than needed, unless the job states a preference through affinities.
         // This penalty outweighs the bin-packing terms above.
         if (given.share == 0 && option.smallest_mb > 0 && group.memory_mb > option.smallest_mb &&

@@ -24,18 +24,21 @@ struct DeviceCount {
     int64_t usable = 0;  // less than `free` if the devices must share a NUMA node, or form no valid set
     const ValidSets* unmet_sets = nullptr;
     int64_t unhealthy = 0;
+    int64_t divided = 0;              // whose parts tasks hold
     int64_t of_other_namespaces = 0;  // that have enough left, but are not shared between namespaces
     int64_t memory_left_mb = 0;       // the largest free memory on one shared device
 
     std::string text(const HardwareRequest::Option& option, const model::Node& node) const {
         auto out = fmt::format("node {} has {} free", node.name(), free);
         if (unmet_sets)
-            out += fmt::format(", but no valid set; it has {}", unmet_sets->describe());
-        else if (usable < free)
-            out += fmt::format(", but {} on another NUMA node", free - usable);
+            return fmt::format("{}{}, but no valid set; it has {}", out,
+                               unhealthy > 0 ? fmt::format(" and {} unhealthy", unhealthy) : "",
+                               unmet_sets->describe());
+        if (usable < free) out += fmt::format(", but {} on another NUMA node", free - usable);
         if (option.memory_mb > 0 && free == 0 && memory_left_mb > 0)
             out += fmt::format(" ({} MiB requested, at most {} MiB left on one)", option.memory_mb,
                                memory_left_mb);
+        if (divided > 0) out += fmt::format(" ({} more in use as parts)", divided);
         if (of_other_namespaces > 0)
             out += fmt::format(" ({} more in use by another namespace, and not shared between namespaces)",
                                of_other_namespaces);
@@ -63,6 +66,9 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
             here.memory_left_mb =
                 std::max(here.memory_left_mb, parts[at] * group.info->sharing().memory_mb() / kDeviceParts);
             if (parts[at] < device_parts(*share)) {
+                if (!group.parents && device.usable && !device.relatives.empty() &&
+                    !usage.devices.contains(device.key))
+                    ++here.divided;
                 if (!ask.only_gpus_of && for_anyone[at] >= device_parts(*share)) ++here.of_other_namespaces;
                 continue;
             }

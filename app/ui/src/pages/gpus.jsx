@@ -26,6 +26,12 @@ const withStatus = (gpus, status) => gpus.filter((gpu) => gpu.Status === status)
 const busy = (gpu, part = 1) => (gpu.Percent == null ? null : (part * gpu.Percent) / 100);
 const holdings = (gpus) => gpus.flatMap((gpu) => gpu.Holders.map((holder) => ({ ...holder, gpu })));
 
+// Leaves out the parts of listed devices, since both are the same capacity.
+function withoutParts(gpus) {
+  const listed = new Set(gpus.map((gpu) => `${gpu.NodeID}/${gpu.ID}`));
+  return gpus.filter((gpu) => !listed.has(`${gpu.NodeID}/${gpu.Parent}`));
+}
+
 function Summary({ gpus, queue, wholeCluster }) {
   const [free, idle, unhealthy] = ['free', 'idle', 'unhealthy'].map((status) => withStatus(gpus, status));
   const unmeasured = gpus.filter((gpu) => gpu.Reserved > 0 && gpu.Percent == null).length;
@@ -101,12 +107,14 @@ const SHARE_COLUMNS = [
 // The utilization of a shared GPU is attributed to its holders in proportion to their shares.
 function teams(queue, gpus) {
   const held = groupBy(holdings(gpus), (holder) => holder.Namespace);
+  const parts = groupBy(gpus, (gpu) => `${gpu.NodeID}/${gpu.Parent}`);
+  const size = (gpu) => (gpu.Parent ? 1 / parts.get(`${gpu.NodeID}/${gpu.Parent}`).length : 1);
   return queue.Namespaces.map((team) => {
     const own = held.get(team.Namespace) ?? [];
     return {
       ...team,
-      reserved: sum(own, ({ Share }) => Share),
-      used: measured(own, ({ gpu, Share }) => busy(gpu, Share / gpu.Reserved)),
+      reserved: sum(own, ({ gpu, Share }) => Share * size(gpu)),
+      used: measured(own, ({ gpu, Share }) => busy(gpu, (Share * size(gpu)) / gpu.Reserved)),
     };
   });
 }
@@ -162,7 +170,7 @@ export function Gpus() {
     <>
       <Head title="GPUs and queue" />
       <Loaded query={utilization} what="GPU utilization">
-        {() => gpus.length > 0 && <Summary gpus={gpus} queue={queue.data} wholeCluster={can('node:read')} />}
+        {() => gpus.length > 0 && <Summary gpus={withoutParts(gpus)} queue={queue.data} wholeCluster={can('node:read')} />}
       </Loaded>
       {readsJobs && (
         <>
@@ -194,7 +202,7 @@ export function Gpus() {
           <UsageChart />
         </>
       )}
-      {gpus.length > 0 && <GpuMap gpus={gpus} />}
+      {gpus.length > 0 && <GpuMap gpus={withoutParts(gpus)} />}
     </>
   );
 }

@@ -179,6 +179,10 @@ function Devices({ node, gpus }) {
       {of.share < 1 && <span class="dim">{` ${shareText(of)}${of.enforced ? ', enforced' : ''}`}</span>}
     </>
   );
+  const availability = ({ ID, Parent }) => {
+    if (held.has(Parent)) return `with ${Parent}`;
+    return rows.some((row) => row.Parent === ID && row.holder) ? 'in parts' : 'free';
+  };
   const sharing = ({ Sharing: how }) =>
     how?.MemoryMB ? 'by memory' : how?.Replicas > 1 ? `${how.Replicas} replicas` : 'exclusive';
   const columns = [
@@ -214,7 +218,7 @@ function Devices({ node, gpus }) {
     {
       name: 'Reserved by',
       width: '20%',
-      cell: (row) => (row.holder ? holder(row.holder) : <span class="dim">free</span>),
+      cell: (row) => (row.holder ? holder(row.holder) : <span class="dim">{availability(row)}</span>),
     },
   ];
   return (
