@@ -144,7 +144,9 @@ std::optional<size_t> DeviceList::find(const DeviceIdentity& held) const {
     const auto kind =
         std::string_view(held.group).substr(0, held.group.find('/', held.vendor.size() + 1) + 1);
     for (size_t at = 0; may_be_renamed && at < devices_.size(); ++at)
-        if (devices_[at].id == held.id && devices_[at].group.starts_with(kind)) return at;
+        if (const auto& one = devices_[at];
+            one.id == held.id && one.address.empty() && one.group.starts_with(kind))
+            return at;
     return std::nullopt;
 }
 

@@ -28,6 +28,14 @@ void allow_for_evacuation(const State& state, const model::Job& job, QuotaDimens
             if (limit.device) limit.amount += limit.of(kind, std::ssize(gpus) * kDeviceParts);
 }
 
+// Batch work that can preempt a service by priority also precedes its claim. Otherwise the replica would
+// evict another team's borrower, that one the batch work, and that the replica, without end.
+bool precedes_service(const State& state, const model::Job& other, const model::Job& service) {
+    return !model::runs_to_completion(other.type()) ||
+           (may_preempt(state.config(), other.type()) &&
+            other.priority() - service.priority() >= kPreemptionDelta);
+}
+
 }  // namespace
 
 QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_(&state), job_(&job) {
@@ -72,14 +80,14 @@ bool QuotaHeadroom::has_service_claims() const {
 
 void QuotaHeadroom::add_use(const model::Job& of, const QuotaUse& use, int by) {
     now_.add(use, by);
-    if (has_service_claims() && !model::runs_to_completion(of.type())) service_changes_.emplace_back(use, by);
+    if (has_service_claims() && precedes_service(*state_, of, *job_)) service_changes_.emplace_back(use, by);
 }
 
 const QuotaUse& QuotaHeadroom::service_use() const {
     if (!service_use_) {
         service_use_.emplace();
         for (const auto& record : allocs_of_quota(*state_, name_))
-            if (!model::runs_to_completion(record->job->type())) service_use_->add(QuotaUse(*record->alloc));
+            if (precedes_service(*state_, *record->job, *job_)) service_use_->add(QuotaUse(*record->alloc));
     }
     for (const auto& [use, by] : std::exchange(service_changes_, {})) service_use_->add(use, by);
     return *service_use_;

@@ -217,8 +217,11 @@ bool GpuView::is_uncovered(const Unit& unit) const {
 
 bool GpuView::covers(const GpuRequest& request) const {
     const auto& team = request.job->namespace_();
-    const int64_t ahead = count_gpus(
-        [&](const Unit& unit) { return unit.team() == team && !(request.is_service() && unit.is_batch()); });
+    const int64_t ahead = count_gpus([&](const Unit& unit) {
+        const bool can_preempt_it = state->config().preemption_config().batch_scheduler_enabled() &&
+                                    unit.job().priority() >= request.job->priority() + 10;
+        return unit.team() == team && (!request.is_service() || !unit.is_batch() || can_preempt_it);
+    });
     const int64_t kept = request.is_service() ? 0 : count_kept_gpus(team);
     return ahead + kept + request.total_gpus() <= quota(team).guarantee;
 }
