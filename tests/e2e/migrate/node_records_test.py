@@ -124,11 +124,13 @@ class NodeRecords(MovingNode):
             {"Name": "mesh", "PortLabel": "www", "TaskName": "mesh", "Connect": {"Native": True}}]))
         for name in ("steady", "leased", "mesh"):
             self.wait_starts(name, 1)
-        files = {name: self.path("steady", name).read_text() for name in (
-            "secrets/vault_token", "secrets/consul_token", "secrets/nomad_long.jwt", "local/static", "local/random")}
         accessors, logins, services = vault.token_accessors(), set(proxy.logins), set(consul.services())
         self.move_server()
         self.node.stop()
+        # Until it stops, Nomad can render the timestamp again and restart the task.
+        starts = self.starts("steady")
+        files = {name: self.path("steady", name).read_text() for name in (
+            "secrets/vault_token", "secrets/consul_token", "secrets/nomad_long.jwt", "local/static", "local/random")}
         short = self.path("steady", "secrets/nomad_short.jwt").read_text()
         vault.update_role(token_period="5h")
         output = self.migrate("node")
@@ -145,7 +147,7 @@ class NodeRecords(MovingNode):
             relay.sendall(b"GET /v1/status/leader HTTP/1.0\r\n\r\n")
             self.assertIn(b" 200 ", relay.recv(100))
         self.assertEqual({name: self.path("steady", name).read_text() for name in files}, files)
-        self.assertEqual((self.starts("steady"), self.starts("mesh")), (1, 1))
+        self.assertEqual((self.starts("steady"), self.starts("mesh")), (starts, 1))
         self.assertEqual((vault.token_accessors(), set(consul.services())), (accessors, services))
         self.assertLessEqual(logins, set(proxy.logins))
 
