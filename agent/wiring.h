@@ -13,6 +13,7 @@ class DeviceClaims;
 class AcceleratorMonitor;
 class NodeCheck;
 class Prober;
+class ReportedConditions;
 class VolumeMonitor;
 
 // All members are required. The referenced objects must outlive the runners.
@@ -44,7 +45,8 @@ struct AgentComponents {
     VolumeMonitor* volume_monitor = nullptr;  // without it, host volumes are neither checked nor prepared
     AcceleratorMonitor* gpus = nullptr;       // without these two, no check runs between allocations
     NodeCheck* node_check = nullptr;
-    std::string libexec_dir = {};  // these two are needed only for tasks with an `init` block
+    ReportedConditions* conditions = nullptr;  // without it, hooks report no conditions
+    std::string libexec_dir = {};              // these two are needed only for tasks with an `init` block
     DeviceStatsSource device_stats = {};
 };
 

@@ -33,6 +33,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     json/reader.cpp
     json/text.cpp
     next_launch.cpp
+    node_conditions.cpp
     own_fields.cpp
     plugin_permissions.cpp
     readable.cpp

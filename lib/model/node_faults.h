@@ -11,6 +11,11 @@ inline constexpr const char* kNodeCheckFailure = "unique.check.failure";
 inline constexpr std::string_view kRdmaAdapterPrefix = "unique.rdma.";
 // The comma-separated IDs of the devices that services should leave.
 inline constexpr const char* kEvacuatedDevices = "unique.devices.evacuate";
+// The comma-separated IP addresses that services should leave, because the node no longer has them.
+inline constexpr const char* kEvacuatedAddresses = "unique.network.evacuate";
+// An attribute of a device group whose CDI specification covers only some devices: the comma-separated IDs of
+// the others, which images cannot use.
+inline constexpr const char* kCdiMissingIds = "unique.cdi_missing_ids";
 // Ends the health description of a device that an operator has released.
 inline constexpr const char* kInMaintenance = "for maintenance; afterwards, run `drover node gpus return`";
 // A key in the details of a task event that a faulty device caused.
