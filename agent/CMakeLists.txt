@@ -16,6 +16,7 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     agent.cpp
     agent_files.cpp
     agent_stop.cpp
+    agent_trials.cpp
     cgroup_parent.cpp
     integrations/integrations.cpp
     memory_protector.cpp
@@ -25,5 +26,8 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     restart_notice.cpp
     restore_reporter.cpp
     task_config_check.cpp
+    trials/lost_addresses.cpp
+    trials/write_trial.cpp
 )
-drover_test(NAME agent_node_service PCH FULL SRCS node_service_test.cpp restart_notice_test.cpp DEPS agent)
+drover_test(NAME agent_node_service PCH FULL SRCS node_service_test.cpp restart_notice_test.cpp
+  trials/lost_addresses_test.cpp DEPS agent)

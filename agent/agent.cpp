@@ -3,6 +3,7 @@
 
 #include "agent/agent_impl.h"
 #include "agent/host/plugin_status.h"
+#include "agent/task/shared_cores.h"
 #include "agent/task_config_check.h"
 
 namespace drover::agent {
@@ -100,6 +101,7 @@ Status ClientAgent::Impl::start() {
          .volume_monitor = volume_monitor_.get(),
          .gpus = gpus_.get(),
          .node_check = node_check_.get(),
+         .conditions = &conditions_,
          .libexec_dir = options_.libexec_dir,
          .device_stats = [this] { return devices_->stats(); }});
     registry_ = std::make_unique<AllocRegistry>(*runner_deps_, collect_rules(client_),
@@ -132,6 +134,7 @@ Status ClientAgent::Impl::start() {
     });
     check_gpu_memory_later();
     look_around_later();
+    start_trials();
     return {};
 }
 
@@ -187,7 +190,6 @@ Status ClientAgent::Impl::start_host() {
 
 void ClientAgent::Impl::make_networks() {
     networks_ = std::make_unique<AllocNetworks>(client_, boot_id_);
-    networks_->watch_firewall(io_);
     // The state file may have been lost while tasks still run.
     const Instances kept = find_instances(task_state_dir(client_));
     remove_unknown_networks(
@@ -248,6 +250,7 @@ void ClientAgent::Impl::make_link() {
     link_ = std::make_unique<ServerLink>(io_, cluster_, std::move(callbacks), ServerLink::Timing{});
     driver_changes_ = host_->on_driver_change([this](const DriverStatus& status) {
         if (status.detected) runner_deps_->tasks.reaper->watch(status.name);
+        note_missing_driver(status);
         change_node([&](model::Node& node) { advertise_driver(client_, status, node); });
     });
     device_changes_ =
@@ -296,8 +299,19 @@ void ClientAgent::Impl::change_node(const std::function<void(model::Node&)>& cha
 void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::string plugin_dir,
                                std::vector<PluginBlock> plugins) {
     host_->reload(external_plugin_dir(plugin_dir, options_.data_dir), std::move(plugins));
+    for (const auto& driver : conditions_.subjects(model::ConditionKind::DriverMissing))
+        conditions_.set(model::ConditionKind::DriverMissing, driver, "");  // the operator accepts the loss
+    const std::lock_guard lock(machine_mutex_);
+    machine_ = *fresh;
+    refresher_.refresh(machine_);
+    describe_node();
+}
+
+// Requires machine_mutex_.
+void ClientAgent::Impl::describe_node() {
+    runner_deps_->tasks.cores->follow(machine_);
     change_node([&](model::Node& node) {
-        node = *fresh;
+        node = machine_;
         node.set_id(identity_.node_id);
         node.set_secret_id(identity_.secret_id);
         metadata_->set_static(node);
@@ -309,6 +323,8 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
         disks_->apply(node);
         volume_monitor_->set_static(node);
         volume_monitor_->apply(node);
+        conditions_.apply(node);
+        lost_addresses_.apply(node);
     });
 }
 
@@ -342,8 +358,6 @@ void ClientAgent::Impl::look_around_later() {
         run_on(*pool_, [this] { registry_->collect_by_rules(); });
         // Servers do not announce the deletion of a registered volume.
         if (!volume_monitor_->dynamic_volumes().empty()) volumes_->sync();
-        if (auto seen = *node(); fingerprint::refresh(*options_.config, seen))
-            change_node([this](model::Node& node) { fingerprint::refresh(*options_.config, node); });
         look_around_later();
     });
 }

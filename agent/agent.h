@@ -47,7 +47,7 @@ class ClientAgent {
     const Identity& identity() const;
     const std::string& node_id() const { return identity().node_id; }
 
-    // The result of the latest registration or heartbeat.
+    // Fails if the latest registration or heartbeat did, or if the state cannot be written.
     Status health() const;
 
     // SIGHUP: the parts that may change while running: meta and attributes of the node; plugins, of which

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The client agent's components. Only agent.cpp and agent_stop.cpp include this.
+// The client agent's components. Only agent.cpp, agent_stop.cpp and agent_trials.cpp include this.
 #pragma once
 #include <boost/asio/thread_pool.hpp>
 #include <thread>
@@ -17,6 +17,7 @@
 #include "agent/client_stats.h"
 #include "agent/common/client_config.h"
 #include "agent/common/host_id.h"
+#include "agent/common/reported_conditions.h"
 #include "agent/common/shutdown_limits.h"
 #include "agent/common/strand.h"
 #include "agent/devices/accelerator_monitor.h"
@@ -47,6 +48,7 @@
 #include "agent/storage/volumes/host_volumes.h"
 #include "agent/store/store.h"
 #include "agent/task/sign_identity.h"
+#include "agent/trials/lost_addresses.h"
 #include "agent/wiring.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -74,7 +76,7 @@ class ClientAgent::Impl {
     ports::NodePort& port() { return *service_; }
     PluginHost& plugins() { return *host_; }
     const Identity& identity() const { return identity_; }
-    Status health() const { return link_->health(); }
+    Status health() const;
 
  private:
     static constexpr const char* kComponent = "client";
@@ -87,6 +89,14 @@ class ClientAgent::Impl {
     void make_link();
     void make_service();
     void change_node(const std::function<void(model::Node&)>& change);
+    void describe_node();
+    void start_trials();
+    void check_state_writable();
+    void check_machine();
+    void check_bridge();
+    void note_missing_driver(const DriverStatus& status);
+    // Runs `work` on the blocking pool after `delay_ns`, and then `period_ns` after each of its ends.
+    void repeat(int64_t delay_ns, int64_t period_ns, std::function<void()> work);
     void look_around_later();
     void apply_devices(model::Node& node) const;
     void check_gpu_memory_later();
@@ -106,6 +116,13 @@ class ClientAgent::Impl {
     mutable std::mutex node_mutex_;
     std::shared_ptr<const model::Node> node_;
     std::unique_ptr<NodeMetadata> metadata_;
+    ReportedConditions conditions_{[this] { change_node([this](model::Node& own) { conditions_.apply(own); }); }};
+    bool bridge_works_ = false;  // only check_bridge() uses it
+
+    std::mutex machine_mutex_;  // guards the next three; taken before node_mutex_
+    model::Node machine_{*options_.node};  // the fingerprint, from which describe_node() derives the node
+    fingerprint::Refresher refresher_{*options_.config};
+    LostAddresses lost_addresses_;
 
     // Torn down by stop() in the order that matters; what is left goes in reverse order of declaration.
     std::unique_ptr<Store> store_;

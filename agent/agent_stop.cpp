@@ -13,6 +13,7 @@ constexpr int64_t kFlushNs = 5 * kSecond;
 void ClientAgent::Impl::stop(StopKind kind) {
     std::lock_guard lock(stop_mutex_);
     if (std::exchange(stopped_, true)) return;
+    if (store_) store_->on_fault(nullptr);
     if (disks_) disks_->stop();
     if (node_check_) node_check_->stop();
     if (registry_ && kind == StopKind::Dev && !registry_->destroy_all(kDevStopNs)) {

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME fingerprint PCH FULL DEPS base proto cgroup http oneshot LIBS PkgConfig::HWLOC
+drover_room(NAME fingerprint PCH FULL DEPS base proto cgroup http model oneshot LIBS PkgConfig::HWLOC
   nlohmann_json::nlohmann_json
   SRCS
     cgroups.cpp
@@ -18,6 +18,7 @@ drover_room(NAME fingerprint PCH FULL DEPS base proto cgroup http oneshot LIBS P
     nomad.cpp
     oneshot_plugins.cpp
     rdma.cpp
+    refresher.cpp
     registry.cpp
     retry.cpp
     signals.cpp
@@ -30,4 +31,5 @@ drover_test(NAME fingerprint PCH FULL DEPS fingerprint http_testing
     fingerprint_test.cpp
     machine_test.cpp
     rdma_test.cpp
+    refresher_test.cpp
 )

@@ -43,4 +43,16 @@ std::string format_id_list(const std::vector<uint32_t>& ids) {
     return out;
 }
 
+bool is_wanted(const Input& input, const std::string& detector) {
+    const auto list = [&](const char* key) {
+        const auto& options = input.config.client().options();
+        std::set<std::string> names;
+        for (const auto& name : split(options.contains(key) ? options.at(key) : "", ','))
+            if (!trim(name).empty()) names.emplace(trim(name));
+        return names;
+    };
+    const auto allowed = list("fingerprint.allowlist");
+    return !list("fingerprint.denylist").contains(detector) && (allowed.empty() || allowed.contains(detector));
+}
+
 }  // namespace drover::fingerprint

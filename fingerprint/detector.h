@@ -39,6 +39,7 @@ std::string read_line(const Input& input, std::string_view path);
 Result<std::vector<uint32_t>> parse_id_list(std::string_view text);
 std::string format_id_list(const std::vector<uint32_t>& ids);  // sorted ids
 
+bool is_wanted(const Input& input, const std::string& detector);  // by the allowlist and the denylist
 Status run_with_retries(const Detector& detector, const Input& input, model::Node& node);
 Status check_retry_blocks(const agentconfig::Client& client);
 Status check_host_networks(const agentconfig::Client& client);

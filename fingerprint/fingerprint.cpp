@@ -16,22 +16,6 @@
 namespace drover::fingerprint {
 namespace {
 
-std::set<std::string> option_list(const Input& input, const std::string& key) {
-    const auto it = input.config.client().options().find(key);
-    std::set<std::string> out;
-    if (it == input.config.client().options().end()) return out;
-    for (const auto& part : split(it->second, ',')) {
-        if (!trim(part).empty()) out.insert(std::string(trim(part)));
-    }
-    return out;
-}
-
-bool is_wanted(const Input& input, const std::string& detector) {
-    const auto allowed = option_list(input, "fingerprint.allowlist");
-    return !option_list(input, "fingerprint.denylist").contains(detector) &&
-           (allowed.empty() || allowed.contains(detector));
-}
-
 Status run_detectors(const Input& input, model::Node& node) {
     for (const auto& detector : detectors()) {
         const std::string name(detector.name);
@@ -140,18 +124,6 @@ Result<std::shared_ptr<const model::Node>> node_from(const agentconfig::AgentCon
     apply_volumes(input, *node);
     node->set_computed_class(computed_class(*node));
     return std::shared_ptr<const model::Node>(std::move(node));
-}
-
-bool refresh(const agentconfig::AgentConfig& config, model::Node& node) {
-    const Input input{config, "", ""};
-    model::Node now;
-    *now.mutable_attributes() = node.attributes();
-    for (const Detector& detector : {Detector{"hugepages", detect_hugepages}, Detector{"rdma", detect_rdma}})
-        if (is_wanted(input, std::string(detector.name)) && !detector.run(input, now)) return false;
-    bool changed = false;
-    for (const auto& [key, value] : now.attributes())
-        changed |= std::exchange((*node.mutable_attributes())[key], value) != value;
-    return changed;
 }
 
 }  // namespace drover::fingerprint

@@ -30,9 +30,24 @@ Result<std::shared_ptr<const model::Node>> node_from(const agentconfig::AgentCon
                                                      const std::string& data_dir,
                                                      Clouds clouds = Clouds::Skip);
 
-// Looks again at what changes on a running machine: huge pages and RDMA ports. True when the node has
-// changed.
-bool refresh(const agentconfig::AgentConfig& config, model::Node& node);
+// Looks again at what changes on a running machine: addresses, cores, memory, huge pages and RDMA ports.
+class Refresher {
+ public:
+    // `root` precedes /proc and /sys, for tests.
+    explicit Refresher(const agentconfig::AgentConfig& config, std::string root = "");
+    // Updates a result of node_from(), and returns true if it has changed. Blocks.
+    bool refresh(model::Node& node);
+
+ private:
+    void refresh_addresses(model::Node& node);
+    bool refresh_memory(model::Node& node) const;
+    void refresh_cores(model::Node& node) const;
+
+    const agentconfig::AgentConfig& config_;
+    const std::string root_;
+    std::string online_cores_;
+    bool advertises_own_address_ = false;  // and the agent would also respond at another one
+};
 
 // "v1:<number>" over all that is not unique to the node: to be computed again when attributes have changed.
 std::string computed_class(const model::Node& node);

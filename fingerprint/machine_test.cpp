@@ -90,10 +90,6 @@ TEST(Machine, HugePagesOfEachSizeThatCanBeRead) {
     EXPECT_EQ(node.attributes().size(), 2u);
     EXPECT_EQ(node.attributes().at("memory.hugepages.2MiB"), "512");
     EXPECT_EQ(node.attributes().at("memory.hugepages.1GiB"), "0");
-
-    model::Node here;
-    EXPECT_EQ(refresh(config, here), path_exists("/sys/kernel/mm/hugepages"));
-    EXPECT_FALSE(refresh(config, here));
 }
 
 }  // namespace

@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// The interface that tasks' ports are on (the default route's, or the configured one), its addresses and
-// speed, and the host_network blocks as aliases of addresses. Only the "host" mode is announced: bridges and
-// CNI are not offered.
+// The interface that tasks' ports are on, its addresses and speed, and the host_network blocks as aliases of
+// addresses. The modes other than "host" are in cni.cpp.
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <net/if.h>
+#include <netdb.h>
 #include <netpacket/packet.h>
 
+#include "base/fd.h"
+#include "base/host_port.h"
 #include "base/interfaces.h"
 #include "base/ip_address.h"
 #include "base/strings.h"
 #include "fingerprint/detector.h"
+#include "model/node_conditions.h"
 
 namespace drover::fingerprint {
 namespace {
@@ -150,6 +153,52 @@ void add_alias(model::NodeNetworkResource* to, const Address& address, const std
     out->set_reserved_ports(reserved);
 }
 
+std::string host_part(const std::string& address) {
+    const auto parsed = parse_host_port(address);
+    return parsed ? parsed->host : "";
+}
+
+bool names_loopback(const std::string& host) {
+    return host == "localhost" || host == "::1" || host.starts_with("127.");
+}
+
+// Returns the address from which this machine reaches `host`, or "". It sends nothing, and resolves no name.
+std::string source_address(const std::string& host) {
+    addrinfo hints{};
+    hints.ai_flags = AI_NUMERICHOST;
+    hints.ai_socktype = SOCK_DGRAM;
+    addrinfo* found = nullptr;
+    if (::getaddrinfo(host.c_str(), "4647", &hints, &found) != 0) return "";
+    const std::unique_ptr<addrinfo, void (*)(addrinfo*)> remote(found, ::freeaddrinfo);
+    const UniqueFd fd(::socket(remote->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    sockaddr_storage storage{};
+    socklen_t size = sizeof storage;
+    auto* local = reinterpret_cast<sockaddr*>(&storage);
+    if (!fd || ::connect(fd.get(), remote->ai_addr, remote->ai_addrlen) != 0 ||
+        ::getsockname(fd.get(), local, &size) != 0)
+        return "";
+    return address_of(local).value_or(Address()).ip;
+}
+
+// Chooses the interface on a machine without a default route. Returns "" if only loopback is left, although
+// the node has servers on other machines, whose tasks could not reach it there.
+std::string interface_without_route(const agentconfig::AgentConfig& config,
+                                    const std::vector<Interface>& interfaces) {
+    const auto& client = config.client();
+    std::vector<std::string> candidates{host_part(config.advertise().http())};
+    bool uses_network = !candidates[0].empty() && !names_loopback(candidates[0]);
+    for (const auto* servers : {&client.servers(), &client.server_join().retry_join()})
+        for (const auto& server : *servers) {
+            uses_network |= !names_loopback(host_part(server));
+            candidates.push_back(source_address(host_part(server)));
+        }
+    for (const auto& ip : candidates)
+        for (const auto& interface : interfaces)
+            if (!names_loopback(ip) && std::ranges::count(interface.addresses, ip, &Address::ip) > 0)
+                return interface.name;
+    return uses_network && !config.server().enabled() ? "" : "lo";
+}
+
 }  // namespace
 
 Status check_host_networks(const agentconfig::Client& client) {
@@ -169,20 +218,18 @@ Status detect_network(const Input& input, model::Node& node) {
     DROVER_TRY(const auto interfaces, read_interfaces());
     const std::string configured = input.config.client().network_interface();
     std::string name = configured.empty() ? default_interface(input.root) : configured;
-    if (name.empty()) name = "lo";  // no route anywhere: tasks can still talk on this machine
+    if (name.empty()) name = interface_without_route(input.config, interfaces);
     const auto device =
         std::find_if(interfaces.begin(), interfaces.end(), [&](const auto& i) { return i.name == name; });
-    if (device == interfaces.end()) {
+    if (device == interfaces.end() && !name.empty()) {
         const auto code = configured.empty() ? Code::NotFound : Code::InvalidArgument;
         return make_error(code, "client: network_interface \"{}\" does not exist on this machine", name);
     }
 
     // Link-local addresses only when there is nothing else; the preferred family's first.
-    std::vector<Address> own;
-    for (const auto& address : device->addresses) {
-        if (!address.link_local) own.push_back(address);
-    }
-    if (own.empty()) own = device->addresses;
+    std::vector<Address> own = name.empty() ? std::vector<Address>() : device->addresses;
+    if (!std::ranges::all_of(own, &Address::link_local))
+        std::erase_if(own, [](const Address& address) { return address.link_local; });
     const std::string preferred = input.config.client().preferred_address_family();
     std::stable_sort(own.begin(), own.end(), [&](const Address& a, const Address& b) {
         const std::string first = preferred.empty() ? "ipv4" : preferred;
@@ -197,14 +244,19 @@ Status detect_network(const Input& input, model::Node& node) {
         network->set_cidr(address.ip + (address.family == "ipv4" ? "/32" : "/128"));
         network->set_mbits(speed);
     }
-    if (!own.empty()) set_attribute(node, "unique.network.ip-address", own.front().ip);
+    if (!own.empty())
+        set_attribute(node, "unique.network.ip-address", own.front().ip);
+    else
+        model::add_condition(node, {model::ConditionKind::NoAddress, "",
+                                    name.empty() ? "it has no route, and does not have its advertised address. Set "
+                                                   "client.network_interface"
+                                                 : fmt::format("interface {} has no address", name)});
 
     for (const auto& interface : interfaces) {
         model::NodeNetworkResource out;
         out.set_mode("host");
         out.set_device(interface.name);
         out.set_mac_address(interface.mac);
-        out.set_speed(interface.name == name ? speed : speed_of(input, interface.name));
         if (interface.name == name) {
             for (const auto& address : own) add_alias(&out, address, "default", "");
         }
@@ -214,7 +266,9 @@ Status detect_network(const Input& input, model::Node& node) {
                     add_alias(&out, address, network.name, network.reserved_ports);
             }
         }
-        if (out.addresses_size() != 0) *node.mutable_node_resources()->add_node_networks() = std::move(out);
+        if (out.addresses().empty()) continue;
+        out.set_speed(interface.name == name ? speed : speed_of(input, interface.name));
+        *node.mutable_node_resources()->add_node_networks() = std::move(out);
     }
     return {};
 }

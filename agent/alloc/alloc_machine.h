@@ -42,6 +42,9 @@ inline constexpr int64_t kUrgentStopTimeoutDefaultNs = 30 * kSecond;
 struct AllocSpec {
     std::string error;  // why the allocation cannot run; empty if it can
     bool stop = false;  // the servers have stopped the allocation
+    // The servers have its final report. The stored records lack that end if the disk was broken at the time.
+    bool reported = false;
+    bool may_give_back = false;  // it returns to the queue at no cost if it ends before any task has started
     bool no_shutdown_delay = false;
     bool urgent_stop = false;  // others wait for the stop: a preemption, or a drain's deadline
     // How long delays and poststop tasks may postpone an urgent stop or a time limit. 0 for a forced stop.
@@ -250,6 +253,7 @@ class AllocMachine {
     // Defined in alloc_machine_stop.cpp.
     bool stopping() const { return record_.stop_cause() != model::END_NONE; }
     void request_stop(model::EndCause cause);
+    void give_back_if_overdue();
     void forbid_starts();
     void advance_stop();
     bool shutdown_delay_is_over(int64_t& began_ns);

@@ -6,8 +6,14 @@
 
 #include "agent/alloc/alloc_machine.h"
 #include "agent/task/events.h"
+#include "base/clock.h"
 
 namespace drover::agent {
+namespace {
+
+constexpr int64_t kNodeWaitMaxNs = 5 * kMinute;
+
+}  // namespace
 
 Wanted AllocMachine::wanted() const {
     if (destroyed_ || skips_poststop_) return Wanted::Abandon;
@@ -32,11 +38,31 @@ void AllocMachine::on(const alloc_event::ServersSilent& silent) {
     evaluate();
 }
 
+// Frees the resources of work that this node cannot start. Once a task has started, its files may be the only
+// copy of its work, so the allocation keeps waiting.
+void AllocMachine::give_back_if_overdue() {
+    const auto is_untouched = [](const TaskView& task) {
+        return task.started_at_ns == 0 && !task.held && !task.killing && !task.dead;
+    };
+    if (!spec_.may_give_back || stopping() || !std::ranges::all_of(tasks_, is_untouched)) return;
+    const auto overdue = std::ranges::find_if(tasks_, [this](const TaskView& task) {
+        return !task.node_wait.empty() && due(task.node_wait_since_ns + kNodeWaitMaxNs);
+    });
+    if (overdue == tasks_.end()) return;
+    const auto why = fmt::format("returned to the queue after {}: {}", format_duration(kNodeWaitMaxNs),
+                                 overdue->node_wait);
+    // The failure is stored first, or after a crash the others' ends would look like a success.
+    send(overdue->name, task_event::Kill{{events::as_node_fault(
+                            events::as_interruption(events::setup_failure(now_ns_, why)))}});
+    for (const auto& task : tasks_)
+        if (task.name != overdue->name) send(task.name, task_event::Kill{});
+}
+
 void AllocMachine::forbid_starts() {
     if (spec_.stop || destroyed_) request_stop(spec_.timed_out ? model::END_TIMED_OUT : model::END_STOPPED);
     if (!stopping() || stop_step_ != StopStep::None) return;
     stop_step_ = StopStep::Waiting;
-    skips_poststop_ = !has_run();
+    skips_poststop_ = !has_run() || spec_.reported;
     for (const auto& task : tasks_) {
         if (task.dead || task.role == TaskRole::Poststop) continue;
         if (record_.stop_cause() == model::END_DISCONNECTED)

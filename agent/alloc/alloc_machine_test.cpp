@@ -476,6 +476,22 @@ TEST(AllocMachine, AClockStepDoesNotCountAsRunTime) {
     }
 }
 
+TEST(AllocMachine, GivesBackOnlyUnstartedWorkAfterFiveMinutesOfWaitingForTheNode) {
+    for (const bool has_started : {false, true}) {
+        Harness h({"main", "other"});
+        h.spec.may_give_back = true;
+        for (const AllocInput& input : {AllocInput(Updated{h.spec}), AllocInput(Begin{"b1"}), AllocInput(Stored{}),
+                                        AllocInput(DirsBuilt{}), AllocInput(HooksReady{})})
+            h.step(input);
+        for (auto& [name, task] : h.tasks) task.begun = task.in_setup = true;
+        if (has_started) h.task("other").started_at_ns = h.now;
+        h.task("main").node_wait = "Waiting for a volume";
+        h.task("main").node_wait_since_ns = h.now;
+        EXPECT_EQ(h.evaluate(), has_started ? "report" : "report, timer 5m0s");
+        EXPECT_EQ(h.after(5 * kMinute), has_started ? "report" : "main: kill, other: kill");
+    }
+}
+
 TEST(AllocMachine, AClockStepRestartsTheHealthWatch) {
     for (const int64_t step : {kHour, -kHour}) {
         Harness h;

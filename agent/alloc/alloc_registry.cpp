@@ -18,6 +18,7 @@
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "model/migration_hold.h"
+#include "model/node_conditions.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -77,6 +78,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         entry.sticky = may_hand_over_disk(*alloc);
         entry.batch = model::runs_to_completion(alloc->job().type());
         entry.namespace_name = alloc->namespace_();
+        entry.addresses = model::port_addresses(*alloc);
         entry.runner = make(std::move(alloc));
         AllocRunner::Orphans orphans;
         if (auto found = orphans_.extract(id)) orphans = std::move(found.mapped());
@@ -110,9 +112,12 @@ bool AllocRegistry::has_unfinished() const {
 std::vector<std::string> AllocRegistry::wanted(const std::map<std::string, uint64_t>& list) const {
     Lock lock(mutex_);
     std::map<std::string, uint64_t> running;
-    for (const auto& [id, entry] : entries_)
+    for (const auto& [id, entry] : entries_) {
+        // The last agent may have reported an end that it could not store, which changes no index.
+        if (!contacted_ && !entry.terminal) continue;
         if (!accepts_lower_indexes_ || !list.contains(id) || list.at(id) >= entry.index)
             running[id] = entry.index;
+    }
     return diff_allocs(list, running, ignored_).fetch;
 }
 
@@ -209,6 +214,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     entry.sticky = may_hand_over_disk(alloc);
     entry.batch = model::runs_to_completion(alloc.job().type());
     entry.namespace_name = alloc.namespace_();
+    entry.addresses = model::port_addresses(alloc);
     route_docker_tasks(deps_.client, alloc);
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
     if (!text.empty()) {
@@ -256,8 +262,8 @@ void AllocRegistry::log_event(const LogEvent& event) {
                 task, fmt::format("{} is blocked because the log disk is full: {}", which, event.message));
         sdk::TaskEvent other;
         other.task_name = task;
-        other.message = event.full ? fmt::format("{} is blocked because its log files cannot be written: {}",
-                                                 which, event.message)
+        other.message = event.full ? fmt::format("{} is {} because its log files cannot be written: {}",
+                                                 which, event.error_number == EROFS ? "discarded" : "blocked", event.message)
                                    : fmt::format("{} has resumed: its log files can be written again", which);
         runner->driver_event(other);
     });
@@ -341,6 +347,14 @@ TaskReaper::Verdict AllocRegistry::verdict(const std::string& id) const {
         return found->second.terminal ? Verdict::Ended : Verdict::Running;
     if (!list_.contains(id)) return Verdict::Unlisted;
     return ignored_.contains(id) ? Verdict::Ended : Verdict::Unknown;
+}
+
+std::set<std::string> AllocRegistry::addresses() const {
+    const Lock lock(mutex_);
+    std::set<std::string> addresses;
+    for (const auto& [id, entry] : entries_)
+        if (!entry.terminal) addresses.insert(entry.addresses.begin(), entry.addresses.end());
+    return addresses;
 }
 
 std::shared_ptr<AllocRunner> AllocRegistry::find(const std::string& id) const {

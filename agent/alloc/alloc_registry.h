@@ -54,6 +54,7 @@ class AllocRegistry {
     void acknowledged(const std::string& id, const std::string& client_status);
     void servers_silent(int64_t for_ns);
     bool has_unfinished() const;
+    std::set<std::string> addresses() const;  // at which unfinished allocations have ports
 
     void driver_event(const sdk::TaskEvent& event) const;
     void log_event(const LogEvent& event);  // of logd, for the task that it is about
@@ -101,6 +102,7 @@ class AllocRegistry {
         bool mounts_for_others = false;  // it runs a storage plugin
         bool batch = false;              // or sysbatch
         std::string namespace_name;
+        std::set<std::string> addresses;  // of its ports
 
         Role role() const { return mounts_for_others ? Role::StoragePlugin : Role::Workload; }
     };

@@ -140,6 +140,8 @@ void AllocRunner::perform(const alloc_action::BuildDirs&) {
         failpoint("dirs_built");
         self.input(alloc_event::DirsBuilt{error_text(status)});
     });
+    if (const auto fault = deps_.store.fault(); !fault.empty())
+        return built(Error(Code::Unavailable, events::unwritable_state(fault)));
     const bool limited = required_isolation(alloc_->isolation()) == Isolation::Restricted;
     run_on(deps_.pool, [dir = dir_, built, limited, size_mb = disk_size_mb()]() mutable {
         const Status mounted = limited ? dir.limit_size(size_mb) : Status();
@@ -265,6 +267,7 @@ void AllocRunner::perform(const alloc_action::Report&) {
     for (const auto& [name, task] : tasks_)
         (*update->mutable_task_states())[name] = task->machine().record().state();
     write_node_fault(*update);
+    keep_final_report(*alloc_, *update);
     // On the host's network the status is empty rather than null, because API clients dereference it.
     const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
     if (group && isolated_mode(*group).empty()) update->mutable_network_status();
@@ -321,9 +324,9 @@ void AllocRunner::perform(const alloc_action::Settled&) {
 // ---- told by others
 
 void AllocRunner::update(std::shared_ptr<const model::Allocation> alloc) {
-    if (alloc->alloc_modify_index() <= alloc_->alloc_modify_index() && alloc_->alloc_modify_index() != 0)
-        return;
-    force_update(std::move(alloc));
+    const bool is_newer =
+        alloc->alloc_modify_index() > alloc_->alloc_modify_index() || alloc_->alloc_modify_index() == 0;
+    if (is_newer || (has_final_report(*alloc) && !terminal())) force_update(std::move(alloc));
 }
 
 void AllocRunner::force_update(std::shared_ptr<const model::Allocation> alloc) {

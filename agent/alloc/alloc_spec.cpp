@@ -5,6 +5,7 @@
 
 #include "model/endings.h"
 #include "model/gang_lifecycle.h"
+#include "model/interruption.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -58,6 +59,22 @@ bool is_urgent_stop(const model::Allocation& alloc) {
                                              alloc.client_status() == model::kAllocClientLost);
 }
 
+bool has_final_report(const model::Allocation& alloc) {
+    const auto is_dead = [](const auto& task) { return task.second.state() == model::kTaskStateDead; };
+    const bool given_up = alloc.client_status() == model::kAllocClientLost || alloc.desired_transition().force_stop();
+    return model::client_terminal(alloc) && !given_up && !alloc.task_states().empty() &&
+           std::ranges::all_of(alloc.task_states(), is_dead);
+}
+
+void keep_final_report(const model::Allocation& alloc, model::Allocation& report) {
+    if (!has_final_report(alloc)) return;
+    report.set_client_status(alloc.client_status());
+    report.set_client_description(alloc.client_description());
+    report.set_end_cause(alloc.end_cause());
+    report.set_node_fault(alloc.node_fault());
+    *report.mutable_task_states() = alloc.task_states();
+}
+
 std::string awaited_allocation(const model::Allocation& alloc) {
     for (const auto& predecessor : alloc.handover().predecessors())
         if (predecessor.stopping()) return predecessor.alloc_id();
@@ -70,7 +87,8 @@ std::string awaited_allocation(const model::Allocation& alloc) {
 
 AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_timeout_ns) {
     AllocSpec spec;
-    spec.stop = model::server_terminal(alloc);
+    spec.reported = has_final_report(alloc);
+    spec.stop = model::server_terminal(alloc) || spec.reported;
     spec.no_shutdown_delay = alloc.desired_transition().no_shutdown_delay();
     spec.urgent_stop = is_urgent_stop(alloc);
     spec.urgent_stop_timeout_ns = alloc.desired_transition().force_stop() ? 0 : urgent_stop_timeout_ns;
@@ -82,6 +100,10 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_ti
         spec.error = fmt::format("job has no task group {:?}", alloc.task_group());
         return spec;
     }
+    const bool inherits_disk =
+        alloc.handover().resumes() || (group->ephemeral_disk().sticky() && !alloc.previous_allocation().empty());
+    spec.may_give_back =
+        alloc.job().type() == model::kJobTypeBatch && !inherits_disk && model::has_fault_requeue_left(alloc);
     spec.shutdown_delay_ns = group->shutdown_delay();
     spec.max_run_duration_ns = model::alloc_time_limit(alloc, *group);
     if (alloc.has_gang()) spec.placed_at_ns = alloc.create_time();
@@ -127,6 +149,10 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     view.succeeded = cause == model::END_SUCCEEDED;
     view.interrupted = cause == model::END_INTERRUPTED;
     view.resumes = record.resumes();
+    if (const auto& wait = machine.node_wait()) {
+        view.node_wait = wait->error;
+        view.node_wait_since_ns = wait->since_ns;
+    }
     if (const auto warned = record.hooks().find(kWarningStateKey); warned != record.hooks().end())
         view.warned = warned->second;
     return view;

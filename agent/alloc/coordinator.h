@@ -37,6 +37,8 @@ struct TaskView {
     bool succeeded = false;      // it exited with 0 before it was told to stop
     bool interrupted = false;    // it failed through no fault of its own
     uint32_t resumes = 0;        // see TaskRecord.resumes
+    std::string node_wait = {};  // why its setup waits for the node; empty if it does not
+    int64_t node_wait_since_ns = 0;
 };
 
 struct KillOrder {

@@ -8,7 +8,7 @@
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "model/device_model.h"
-#include "model/node_faults.h"
+#include "model/node_conditions.h"
 
 namespace drover::agent {
 namespace {
@@ -89,8 +89,8 @@ bool NodeCheck::has_failed() const {
 void NodeCheck::apply(model::Node& node) {
     if (program_.empty()) return;
     const std::lock_guard lock(mutex_);
-    node.mutable_attributes()->erase(model::kNodeCheckFailure);
-    if (!failure_.empty()) (*node.mutable_attributes())[model::kNodeCheckFailure] = failure_;
+    model::remove_conditions(node, model::ConditionKind::CheckFailing);
+    if (!failure_.empty()) model::add_condition(node, {model::ConditionKind::CheckFailing, "", failure_});
     for (auto& group : *node.mutable_node_resources()->mutable_devices())
         for (auto& gpu : *group.mutable_instances()) {
             if (!model::is_accelerator(group)) break;

@@ -248,6 +248,11 @@ void Stream::allocate_ahead(uint64_t size, size_t bytes) {
     allocated_ = done ? to : UINT64_MAX;
 }
 
+void Stream::discard(Scratch& scratch) const {
+    const size_t bytes = waiting();
+    if (bytes > 0 && ::read(fifo_, scratch.bytes, bytes < kScratchBytes ? bytes : kScratchBytes) > 0) scratch.forget();
+}
+
 size_t Stream::drain(Scratch& scratch) {
     size_t moved = 0;
     // What waits now, and no more: to chase a writer of short lines takes a call for every few of them.

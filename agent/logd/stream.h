@@ -39,6 +39,7 @@ class Stream {
     // Moves what waits in the FIFO, at most kTurnBytesMax, into the files. Returns the bytes moved; trouble() tells if
     // it is stuck.
     size_t drain(Scratch& scratch);
+    void discard(Scratch& scratch) const;  // drops what waits in the FIFO
 
  private:
     bool open_dir();

@@ -120,7 +120,9 @@ class Worker {
         const int trouble = entry.stream->trouble();
         // No polling of a FIFO that cannot be emptied: its writers wait, we look again from time to time.
         if (trouble) entry.try_again_ns = sys::mono_ns() + kTryAgainNs;
-        set_polled(entry, trouble == 0);
+        // A file system that has turned read-only needs a reboot, and the task must not block until then.
+        if (trouble == EROFS) entry.stream->discard(scratch_);
+        set_polled(entry, trouble == 0 || trouble == EROFS);
         if (trouble != entry.told_trouble && (trouble != 0 || moved > 0)) {
             entry.told_trouble = trouble;
             note(home_, "worker", trouble ? "cannot write logs of" : "resumed writing logs of",

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/disk_space.h"
 #include "base/log.h"
-#include "model/isolation.h"
+#include "model/node_conditions.h"
 
 namespace drover::agent {
 namespace {
@@ -44,10 +44,8 @@ void DiskMonitor::stop() {
 
 void DiskMonitor::apply(model::Node& node) const {
     const std::lock_guard lock(mutex_);
-    if (pressure_)
-        (*node.mutable_attributes())[model::kDiskPressure] = "true";
-    else
-        node.mutable_attributes()->erase(model::kDiskPressure);
+    model::remove_conditions(node, model::ConditionKind::DiskPressure);
+    if (pressure_) model::add_condition(node, {model::ConditionKind::DiskPressure, "", "true"});
 }
 
 void DiskMonitor::report(model::NodeReport& report) const {
@@ -144,7 +142,10 @@ void DiskMonitor::find_largest(const DiskShortage& shortage, const DiskUses& use
     std::ranges::sort(users, std::greater(), [&](const auto& user) {
         return shortage.amount({user.bytes(), user.inodes()});
     });
+    uint64_t others = shortage.supply().total - shortage.supply().available;
+    for (const auto& user : users) others -= std::min(others, shortage.amount({user.bytes(), user.inodes()}));
     users.resize(std::min(users.size(), kReportedUsers));
+    add(shortage.of_inodes ? FileUsage{0, others} : FileUsage{others, 0});  // without an ID
     const std::lock_guard lock(mutex_);
     largest_ = std::move(users);
 }

@@ -430,13 +430,13 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
     return record.network();
 }
 
-void AllocNetworks::watch_firewall(boost::asio::io_context& io) const {
-    post([this, &io] {
-        if (const auto repaired = all().empty() ? Status() : net::repair_firewall(); !repaired)
-            log::warn("client.network", "cannot repair the bridge's firewall rules",
-                      {{"error", repaired.error().message()}});
+void AllocNetworks::watch_firewall(boost::asio::io_context& io,
+                                   const std::function<void(const Status&)>& repaired) const {
+    post([this, &io, repaired] {
+        repaired(net::repair_firewall());
         const auto timer = std::make_shared<boost::asio::steady_timer>(io, kFirewallCheckPeriod);
-        timer->async_wait([this, &io, timer](const boost::system::error_code&) { watch_firewall(io); });
+        timer->async_wait(
+            [this, &io, timer, repaired](const boost::system::error_code&) { watch_firewall(io, repaired); });
     });
 }
 

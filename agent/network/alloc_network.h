@@ -66,8 +66,9 @@ class AllocNetworks {
     ~AllocNetworks();
     void post(std::function<void()> work) const;
     void join();  // waits for what was posted; nothing more is done
-    // Reinstalls the bridge's rules if the firewall has lost them: now, and periodically until `io` stops.
-    void watch_firewall(boost::asio::io_context& io) const;
+    // Repairs the bridge's rules and links, and calls `repaired` with the result: now, and periodically until
+    // `io` stops.
+    void watch_firewall(boost::asio::io_context& io, const std::function<void(const Status&)>& repaired) const;
 
     // The namespace of the allocation if it is ready and still there: nothing is touched.
     std::optional<AllocNetwork> find(const std::string& alloc_id) const;

@@ -6,9 +6,11 @@
 
 #include <condition_variable>
 #include <ctime>
+#include <set>
 #include <thread>
 
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -24,6 +26,7 @@ constexpr uint32_t kRecordFormat = 1;  // the records in them
 // Field `alloc` of AllocRecord, length-delimited.
 constexpr uint32_t kAllocTag = static_cast<uint32_t>(client::AllocRecord::kAllocFieldNumber) << 3 | 2;
 constexpr auto kRetryPause = std::chrono::milliseconds(500);
+constexpr int kFailuresUntilBroken = 3;
 // Each commit costs an fsync, whatever is in it. When many tasks come at once, the next one waits for more of them.
 constexpr size_t kManyWrites = 4;
 constexpr auto kGatherPause = std::chrono::milliseconds(10);
@@ -38,6 +41,21 @@ struct Write {
     std::string bytes;
     Store::Done done;
 };
+
+// Removes the writes that a later one replaces.
+void drop_replaced(std::vector<Write>& writes) {
+    std::set<std::tuple<Write::Kind, std::string, std::string>> later;
+    std::vector<Write> kept;
+    for (auto write = writes.rbegin(); write != writes.rend(); ++write)
+        if (later.emplace(write->kind, write->alloc_id, write->name).second) kept.push_back(std::move(*write));
+    std::ranges::reverse(kept);
+    writes = std::move(kept);
+}
+
+void complete_writes(std::vector<Write>& writes) {
+    for (auto& write : writes)
+        if (const auto done = std::exchange(write.done, nullptr)) done();
+}
 
 // Writes nothing where all is there, so that it also works on a full disk.
 Status make_tables(Sqlite& db, Durability durability) {
@@ -131,7 +149,8 @@ Status set_aside(const std::string& path, const Error& why, std::string& note) {
 
 class Store::Impl {
  public:
-    Impl(Sqlite db, Contents contents) : db_(std::move(db)), contents_(std::move(contents)) {}
+    Impl(std::string path, Sqlite db, Contents contents)
+        : path_(std::move(path)), db_(std::move(db)), contents_(std::move(contents)) {}
 
     ~Impl() {
         {
@@ -170,6 +189,16 @@ class Store::Impl {
         wake_.notify_all();
     }
 
+    std::string fault() {
+        const std::lock_guard lock(mutex_);
+        return fault_;
+    }
+
+    void on_fault(std::function<void()> changed) {
+        const std::lock_guard lock(mutex_);
+        fault_changed_ = std::move(changed);
+    }
+
     Status flush(int64_t timeout_ns) {
         std::unique_lock lock(mutex_);
         const bool empty = idle_.wait_for(lock, std::chrono::nanoseconds(timeout_ns),
@@ -201,30 +230,46 @@ class Store::Impl {
                 committing_ = true;
             }
             if (!commit_until_done(batch)) return;
-            for (auto& write : batch) {
-                if (write.done) write.done();
-            }
+            complete_writes(batch);
             if (batch.size() >= kManyWrites)
                 std::this_thread::sleep_for(batch.size() >= kBurstWrites ? kBurstPause : kGatherPause);
         }
     }
 
     // False only when stopping while the disk still refuses.
-    bool commit_until_done(const std::vector<Write>& batch) {
-        bool complained = false;
-        while (true) {
+    bool commit_until_done(std::vector<Write>& batch) {
+        for (int failures = 0;; failures = std::min(failures + 1, kFailuresUntilBroken)) {
             auto status = commit(batch);
             if (status) {
-                if (complained) log::info(kComponent, "state can be written again");
+                if (failures == 0) return true;
+                log::info(kComponent, "state can be written again");
+                set_fault("");
                 return true;
             }
             (void)db_.exec("ROLLBACK");
-            if (!complained)
+            if (failures == 0)
                 log::error(kComponent, "cannot write state; waiting", {{"error", status.error().message()}});
-            complained = true;
+            // A full disk and a locked file pass, and evictions help with the first.
+            const bool passes = status.error().code() == Code::ResourceExhausted ||
+                                status.error().code() == Code::Unavailable || is_disk_full(path_);
+            if (!passes && failures + 1 >= kFailuresUntilBroken)
+                set_fault(fmt::format("{}: {}", path_, status.error().message()));
+            const bool broken = !fault().empty();
+            if (broken) {
+                complete_writes(batch);
+                drop_replaced(batch);
+            }
             std::unique_lock lock(mutex_);
-            if (wake_.wait_for(lock, kRetryPause, [this] { return stopping_; })) return false;
+            wake_.wait_for(lock, kRetryPause, [&] { return stopping_ || (broken && !queue_.empty()); });
+            if (stopping_) return false;
+            std::ranges::move(queue_, std::back_inserter(batch));
+            queue_.clear();
         }
+    }
+
+    void set_fault(const std::string& fault) {
+        const std::lock_guard lock(mutex_);
+        if (std::exchange(fault_, fault) != fault && fault_changed_) fault_changed_();
     }
 
     Status commit(const std::vector<Write>& batch) {
@@ -261,6 +306,7 @@ class Store::Impl {
         return statement.run();
     }
 
+    const std::string path_;
     Sqlite db_;
     Contents contents_;
     std::vector<std::string> claims_;
@@ -271,6 +317,8 @@ class Store::Impl {
     std::condition_variable wake_;
     std::condition_variable idle_;
     std::vector<Write> queue_;
+    std::string fault_;
+    std::function<void()> fault_changed_;
     bool committing_ = false;
     bool stopping_ = false;
     std::thread thread_;
@@ -285,7 +333,7 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& path, Durability d
         if (loaded) loaded = make_tables(*db, durability);
         if (loaded) {
             db->hold_reserve(path);
-            auto impl = std::make_unique<Impl>(std::move(*db), std::move(contents));
+            auto impl = std::make_unique<Impl>(path, std::move(*db), std::move(contents));
             DROVER_CHECK(impl->begin().context(path));
             return std::unique_ptr<Store>(new Store(std::move(impl)));
         }
@@ -352,6 +400,14 @@ void Store::put_device_claim(const std::string& alloc_id, const std::string& nam
 
 void Store::erase_device_claim(const std::string& alloc_id, const std::string& name) {
     impl_->enqueue({Write::Kind::EraseClaim, alloc_id, name, "", nullptr});
+}
+
+std::string Store::fault() const {
+    return impl_->fault();
+}
+
+void Store::on_fault(std::function<void()> changed) {
+    impl_->on_fault(std::move(changed));
 }
 
 Status Store::flush(int64_t timeout_ns) {

@@ -50,8 +50,8 @@ class Store {
     std::vector<std::string> take_device_claims();  // the same for the serialized device claims
 
     // Queues a write. `done` runs on the writer's thread after the commit and must only post. While the disk
-    // refuses (full, read-only) writes wait and are tried again, and one log line says so; nothing is
-    // dropped.
+    // refuses, writes wait and are tried again, and one log line says so; nothing is dropped. If it is broken
+    // rather than full, `done` runs without the commit: see fault().
     using Done = std::function<void()>;
     // `record` without its `alloc`, which is given beside it so that nobody has to copy it: it holds a whole job.
     void put_alloc(const client::AllocRecord& record, const model::Allocation& alloc, Done done = nullptr);
@@ -62,6 +62,12 @@ class Store {
     void put_device_claim(const std::string& alloc_id, const std::string& name, std::string serialized,
                           Done done);
     void erase_device_claim(const std::string& alloc_id, const std::string& name);
+
+    // Returns why the disk is broken, or "" once all writes are committed again. Meanwhile tasks may end, but
+    // none may start, because its intent is not recorded.
+    std::string fault() const;
+    // `changed` runs on the writer's thread when fault() has changed, and must only post.
+    void on_fault(std::function<void()> changed);
 
     // Blocks until everything queued before is committed, at most `timeout_ns`; DeadlineExceeded otherwise.
     Status flush(int64_t timeout_ns);

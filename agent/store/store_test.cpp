@@ -4,9 +4,12 @@
 // killed.
 #include "agent/store/store.h"
 
+#include <csignal>
+#include <future>
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -181,6 +184,30 @@ TEST_F(StoreTest, GoesOnForAWhileOnAFullDisk) {
     EXPECT_EQ(contents.allocs["a"].alloc->alloc().client_status(), "complete");
     EXPECT_EQ(contents.allocs["a"].tasks.at("t9")->task_id(), "y199");
     EXPECT_EQ(::umount2(dir_.c_str(), MNT_DETACH), 0);
+}
+
+TEST_F(StoreTest, ABrokenDiskDelaysNoCallbackAndLosesNoWrite) {
+    auto store = open();
+    rlimit usual{};
+    ASSERT_EQ(::getrlimit(RLIMIT_FSIZE, &usual), 0);
+    const rlimit nothing{0, usual.rlim_max};
+    const auto handler = std::signal(SIGXFSZ, SIG_IGN);
+    ASSERT_EQ(::setrlimit(RLIMIT_FSIZE, &nothing), 0);
+    std::vector<std::string> faults;
+    for (const char* status : {"running", "complete"}) {
+        const auto done = std::make_shared<std::promise<void>>();
+        store->put_alloc({}, alloc("a", status), [done] { done->set_value(); });
+        if (done->get_future().wait_for(std::chrono::seconds(30)) == std::future_status::ready)
+            faults.push_back(store->fault());
+    }
+    ::setrlimit(RLIMIT_FSIZE, &usual);
+    static_cast<void>(std::signal(SIGXFSZ, handler));
+    ASSERT_EQ(faults.size(), 2U);
+    EXPECT_TRUE(faults[0].starts_with(path_)) << faults[0];
+    ASSERT_TRUE(store->flush(60 * kSecond));
+    EXPECT_EQ(store->fault(), "");
+    store.reset();
+    EXPECT_EQ(open()->take_contents().allocs["a"].alloc->alloc().client_status(), "complete");
 }
 
 TEST_F(StoreTest, AMissingDirectoryIsAnErrorThatNamesIt) {

@@ -68,6 +68,9 @@ inline constexpr const char* kCheckFailedDetail = "node_check_failed";
 model::TaskEvent as_node_fault(model::TaskEvent event);
 model::TaskEvent node_not_prepared(int64_t now_ns);  // a node fault; the allocation's error follows
 model::TaskEvent node_check_failed(int64_t now_ns);
+inline std::string unwritable_state(const std::string& fault) {
+    return "the node cannot write its state: " + fault;
+}
 // Returns false for an error of the node's own setup steps that the job has caused after all.
 inline bool is_node_error(const Error& error) {
     return error.code() != Code::InvalidArgument && error.code() != Code::PermissionDenied;

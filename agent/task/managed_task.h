@@ -51,6 +51,7 @@ class ManagedTask : public TaskControl, public std::enable_shared_from_this<Mana
     const client::TaskRecord& record() const final { return machine_->record(); }
     StopRequest stop_request() const final { return machine_->stop_request(); }
     void emit_event(model::TaskEvent event) final { input(task_event::Note{std::move(event)}); }
+    void await_node(const std::string& reason) final { input(task_event::AwaitsNode{reason}); }
     void add_usage(const model::RunUsage& more) final { input(task_event::Used{more}); }
     void fail(model::TaskEvent why) final;
     std::string hook_state(const std::string& hook) const final;

@@ -6,9 +6,13 @@
 
 namespace drover::agent {
 
-SharedCores::SharedCores(const model::Node& node)
-    : all_(node.node_resources().cpu().reservable_cpu_cores().begin(),
-           node.node_resources().cpu().reservable_cpu_cores().end()) {}
+void SharedCores::follow(const model::Node& node) {
+    const auto& cores = node.node_resources().cpu().reservable_cpu_cores();
+    const std::lock_guard lock(mutex_);
+    if (std::ranges::equal(all_, cores)) return;
+    all_.assign(cores.begin(), cores.end());
+    for (const auto& changed : watchers_) changed();
+}
 
 std::string SharedCores::now() const {
     const std::lock_guard lock(mutex_);

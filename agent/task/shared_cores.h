@@ -16,7 +16,8 @@ namespace drover::agent {
 
 class SharedCores : public std::enable_shared_from_this<SharedCores> {
  public:
-    explicit SharedCores(const model::Node& node);
+    explicit SharedCores(const model::Node& node) { follow(node); }
+    void follow(const model::Node& node);  // takes the node's current cores
 
     // Returns the unreserved cores as a cpuset such as "0,1,4". Returns an empty string, meaning no
     // restriction, if no core is reserved or all are.
@@ -29,8 +30,8 @@ class SharedCores : public std::enable_shared_from_this<SharedCores> {
  private:
     void change(const std::vector<uint32_t>& cores, int by);
 
-    const std::vector<uint32_t> all_;
     mutable std::mutex mutex_;
+    std::vector<uint32_t> all_;
     std::multiset<uint32_t> reserved_;
     std::list<std::function<void()>> watchers_;
 };

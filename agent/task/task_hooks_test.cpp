@@ -79,6 +79,7 @@ class Control final : public TaskControl {
     const client::TaskRecord& record() const override { return record_; }
     StopRequest stop_request() const override { return StopRequest(); }
     void emit_event(model::TaskEvent) override {}
+    void await_node(const std::string& /*reason*/) override {}
     void add_usage(const model::RunUsage&) override {}
     int64_t deadline() const override { return 0; }
     void health_changed() override {}

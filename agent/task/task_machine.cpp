@@ -123,6 +123,13 @@ void TaskMachine::on(const task_event::SetupFailed& failed) {
     decide();
 }
 
+void TaskMachine::on(const task_event::AwaitsNode& wait) {
+    if (record_.phase() != client::SETUP || wait.reason.empty()) return node_wait_.reset();
+    if (node_wait_ && node_wait_->error == wait.reason) return;
+    node_wait_ = Problem{wait.reason, node_wait_ ? node_wait_->since_ns : tick_.now_ns};
+    on(task_event::Note{events::task_setup(tick_.now_ns, wait.reason)});
+}
+
 void TaskMachine::on(const task_event::Started& started) {
     if (record_.phase() != client::STARTING) return;
     lost_starts_ = 0;
@@ -144,7 +151,8 @@ void TaskMachine::on(const task_event::StartFailed& failed) {
     if (record_.phase() != client::STARTING) return;
     const bool cancelled = stop_is_final();
     // A driver's own errors do not tell a broken node from a missing image, so they count as the job's.
-    const auto event = events::driver_failure(tick_.now_ns, failed.error);
+    auto event = events::driver_failure(tick_.now_ns, failed.error);
+    if (failed.interrupts) event = events::as_interruption(event);
     if (!cancelled) show(failed.asked ? event : events::as_node_fault(event));
     record_.set_start_failed(true);
     record_.set_unrecoverable(failed.retry == Retry::No);

@@ -87,6 +87,9 @@ struct SetupFailed {
     model::TaskEvent event;  // "Setup Failure", "Failed Validation", "Driver Failure"
     Retry retry = Retry::No;
 };
+struct AwaitsNode {       // during SETUP: something of the node, such as a volume, does not respond
+    std::string reason;  // empty when the wait has ended
+};
 struct Started {
     client::TaskHandle handle;
     client::NetworkOverride network;
@@ -95,6 +98,7 @@ struct StartFailed {
     std::string error;
     Retry retry = Retry::No;
     bool asked = true;  // false: the driver never heard of the start, so there is nothing to destroy
+    bool interrupts = false;  // the node is broken, so a batch task counts as interrupted
 };
 struct StartUnknown {};  // the driver died during StartTask
 struct Recovered {
@@ -196,7 +200,8 @@ using TaskInput =
                  task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort,
                  task_event::NodeShutdown, task_event::Interrupt, task_event::Unreachable, task_event::Listed,
                  task_event::DestroyFailed, task_event::AllowAbandon, task_event::Reachability,
-                 task_event::ForbidStart, task_event::Preempted, task_event::OomKills, task_event::Used>;
+                 task_event::ForbidStart, task_event::Preempted, task_event::OomKills, task_event::Used,
+                 task_event::AwaitsNode>;
 
 // ---- actions, to be performed in order
 
@@ -292,6 +297,7 @@ class TaskMachine {
         return link_ == Link::Recovering || link_ == Link::AwaitingDriver || link_ == Link::Unreachable;
     }
     const std::optional<Problem>& problem() const { return problem_ ? problem_ : driver_problem_; }
+    const std::optional<Problem>& node_wait() const { return node_wait_; }
     bool shutting_down() const { return shutting_down_; }
     bool exited_earlier() const { return exited_earlier_; }
     // Returns true if an instance may be running, and nothing has stopped it for good or for the shutdown.
@@ -307,6 +313,7 @@ class TaskMachine {
     void on(const task_event::GateOpened&);
     void on(const task_event::SetupDone&);
     void on(const task_event::SetupFailed&);
+    void on(const task_event::AwaitsNode&);
     void on(const task_event::Started&);
     void on(const task_event::StartFailed&);
     void on(const task_event::StartUnknown&);
@@ -387,6 +394,7 @@ class TaskMachine {
     int64_t stop_began_ns_ = 0, stop_waited_ns_ = 0;  // 0 before the first attempt; the sum of the backoffs
     std::optional<Problem> problem_;
     std::optional<Problem> driver_problem_;  // from Reachability; it is only reported
+    std::optional<Problem> node_wait_;       // from AwaitsNode
     int retries_ = 0;                        // of the failing call
     int64_t failing_since_ns_ = 0;
     bool destroy_due_ = false;  // DestroyTask has failed, and has not been sent again

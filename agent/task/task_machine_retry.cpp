@@ -25,6 +25,7 @@ constexpr int64_t kRecoverBeforeCancelNs = 5 * kSecond;
 
 void TaskMachine::enter(client::TaskPhase phase) {
     if (phase != record_.phase()) clear_problem();
+    if (phase != client::SETUP) node_wait_.reset();
     if (phase != client::RUNNING && phase != client::STOPPING && phase != client::EXITED)
         driver_problem_.reset();
     if (phase == client::WAITING || phase == client::SETUP || phase == client::DELAY)

@@ -79,6 +79,10 @@ TaskStarter::TaskStarter(ManagedTask& task, StartCheck start_check, TaskContextB
 void TaskStarter::set_up() {
     progress_.wait_for("the allocation's network and volumes");
     if (cleanup_.releasing()) return cleanup_.after_release([this] { set_up(); });
+    if (const auto fault = task_.deps().store.fault(); !fault.empty())
+        return task_.on_strand([this, fault] {
+            setup_failed(events::setup_failure(unix_now(), events::unwritable_state(fault)), Retry::No);
+        })();
     cleanup_.set_logs_drained(false);
     start_check_(task_.on_strand([this](const Status& ready) {
         if (ready) return ask_capabilities();
@@ -173,7 +177,11 @@ void TaskStarter::decode_config() {
 }
 
 void TaskStarter::setup_failed(model::TaskEvent event, Retry retry) {
-    task_.input(task_event::SetupFailed{std::move(event), retry});
+    if (task_.deps().store.fault().empty()) return task_.input(task_event::SetupFailed{std::move(event), retry});
+    // Whichever step has failed, the broken disk may be the cause, and no other attempt could start here.
+    event = events::as_node_fault(std::move(event));
+    if (model::runs_to_completion(task_.alloc()->job().type())) event = events::as_interruption(std::move(event));
+    task_.input(task_event::SetupFailed{std::move(event), Retry::No});
 }
 
 // ---- start
@@ -186,6 +194,9 @@ void TaskStarter::start(const std::string& task_id) {
     // The stop arrived while the task's ID was being stored.
     if (task_.stop_request().kills())
         return task_.input(task_event::StartFailed{"the task was stopped", Retry::No, false});
+    if (const auto fault = task_.deps().store.fault(); !fault.empty())  // the ID may not be stored
+        return task_.input(task_event::StartFailed{events::unwritable_state(fault), Retry::No, false,
+                                                   model::runs_to_completion(task_.alloc()->job().type())});
     config_.id = task_id;
     watch_.reset_backoff();
     if (const auto& given = config_.resources.linux_resources; given.cpuset_cpus.empty())

@@ -41,8 +41,12 @@ bool counts_as_fault(const Allocation& alloc) {
            (alloc.end_cause() != END_DISCONNECTED && !is_shut_down(alloc));
 }
 
+bool has_fault_requeue_left(const Allocation& alloc) {
+    return fault_requeues(alloc.reschedule_tracker()) < kFaultRequeuesMax;
+}
+
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group) {
-    const bool has_excuse_left = fault_requeues(alloc.reschedule_tracker()) < kFaultRequeuesMax;
+    const bool has_excuse_left = has_fault_requeue_left(alloc);
     if (alloc.node_fault() == NODE_FAULT_NOT_STARTED) return has_excuse_left;
     if (alloc.node_fault() == NODE_FAULT_CHECK_FAILED) {
         // The tasks have run, so the job must permit a repeat in one way or the other.

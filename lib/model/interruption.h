@@ -31,6 +31,8 @@ bool counts_as_fault(const Allocation& alloc);
 // Returns true if the allocation is replaced without using a reschedule attempt. This happens after only a
 // few faults, because a program that causes them would otherwise disable every device or node.
 bool is_requeued_after_fault(const Allocation& alloc, const TaskGroup& group);
+// Returns false once the allocation's index has had all of those replacements.
+bool has_fault_requeue_left(const Allocation& alloc);
 // Returns how long such a replacement waits after a fault that the allocation's node_fault names.
 int64_t fault_requeue_delay(const Allocation& alloc);
 

@@ -28,7 +28,7 @@ constexpr std::array<ConditionForm, 15> kConditionForms = {{
      {"state-unwritable", Withheld::Everything, true, "node cannot write its state",
       "cannot write its state"},
      "unique.condition.state-unwritable",
-     "The node cannot write its state, and takes no new work: {1}. Check its disk, and run on it: dmesg"},
+     "The node cannot write its state, and takes no new work: {1}. To find the disk's fault, run on it: dmesg"},
     {ConditionKind::CheckFailing,
      {"node-check-failing", Withheld::Everything, true, "node check failing", "fails its check"},
      kNodeCheckFailure,
@@ -64,7 +64,7 @@ constexpr std::array<ConditionForm, 15> kConditionForms = {{
     {ConditionKind::DriverMissing,
      {"driver-missing", Withheld::Driver, true, nullptr, "has lost a driver"},
      "unique.condition.driver-missing.",
-     "Driver {0} was healthy, and is no longer detected: {1}"},
+     "Driver {0} is no longer detected: {1}"},
     {ConditionKind::DriverUnhealthy,
      {"driver-unhealthy", Withheld::Driver, false, nullptr, "has an unhealthy driver"},
      "",
@@ -174,6 +174,12 @@ const ConditionRule& rule_of(ConditionKind kind) {
     return form_of(kind).rule;
 }
 
+const ConditionRule* rule_with_label(std::string_view label) {
+    for (const auto& form : kConditionForms)
+        if (form.rule.label && label == form.rule.label) return &form.rule;
+    return nullptr;
+}
+
 NodeConditions conditions_of(const Node& node) {
     return list_conditions(node);
 }
@@ -182,9 +188,12 @@ NodeConditions conditions_of(const NodeListStub& node) {
     return list_conditions(node);
 }
 
-bool reports_condition(const Node& node, ConditionKind kind, std::string_view subject) {
-    const auto found = node.attributes().find(fmt::format("{}{}", form_of(kind).attribute, subject));
-    return found != node.attributes().end() && is_condition_attribute(found->first, found->second);
+const char* closing_condition(const Node& node) {
+    for (const auto& form : kConditionForms)
+        if (form.rule.withheld == Withheld::Everything && form.rule.label &&
+            node.attributes().contains(std::string(form.attribute)))
+            return form.rule.label;
+    return nullptr;
 }
 
 bool is_condition_attribute(std::string_view name, std::string_view value) {
@@ -218,10 +227,13 @@ void remove_conditions(Node& node, ConditionKind kind) {
 }
 
 Node without_conditions(Node node) {
-    for (auto& [name, driver] : *node.mutable_drivers()) {
-        if (reports_condition(node, ConditionKind::DriverMissing, name)) driver.set_detected(true);
-        driver.set_healthy(driver.detected());
+    for (const auto& condition : conditions_of(node)) {
+        if (condition.kind == ConditionKind::DriverMissing)
+            (*node.mutable_drivers())[condition.subject].set_detected(true);
+        if (condition.kind == ConditionKind::NoAddress)  // any address will do
+            (*node.mutable_attributes())["unique.network.ip-address"] = "127.0.0.1";
     }
+    for (auto& [name, driver] : *node.mutable_drivers()) driver.set_healthy(driver.detected());
     for (auto& group : *node.mutable_node_resources()->mutable_devices()) {
         group.mutable_attributes()->erase(kCdiMissingIds);
         for (auto& device : *group.mutable_instances()) {
@@ -231,6 +243,16 @@ Node without_conditions(Node node) {
     }
     for (const auto& form : kConditionForms) remove_conditions(node, form.kind);
     return node;
+}
+
+std::set<std::string> port_addresses(const Allocation& alloc) {
+    std::set<std::string> addresses;
+    for (const auto& port : alloc.allocated_resources().shared().ports()) addresses.insert(port.host_ip());
+    for (const auto& [name, task] : alloc.allocated_resources().tasks())
+        for (const auto& network : task.networks())
+            if (network.reserved_ports_size() + network.dynamic_ports_size() > 0) addresses.insert(network.ip());
+    addresses.erase("");
+    return addresses;
 }
 
 }  // namespace drover::model

@@ -5,6 +5,7 @@
 // A client reports a condition as a node attribute, which servers of every version store, or through the
 // health of a driver or device. Only this file knows those forms.
 #pragma once
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -43,6 +44,7 @@ struct ConditionRule {
     const char* clause;  // follows "node NAME"
 };
 const ConditionRule& rule_of(ConditionKind kind);
+const ConditionRule* rule_with_label(std::string_view label);  // or null
 
 struct NodeCondition {
     ConditionKind kind;
@@ -57,8 +59,8 @@ using NodeConditions = std::vector<NodeCondition>;
 // These sort by kind, and then by subject. A stub has its devices only if its resources were requested.
 NodeConditions conditions_of(const Node& node);
 NodeConditions conditions_of(const NodeListStub& node);
-// Returns true if the node reports the condition as an attribute.
-bool reports_condition(const Node& node, ConditionKind kind, std::string_view subject = "");
+// Returns the label of a condition that keeps all work off the node, or null. This is cheap.
+const char* closing_condition(const Node& node);
 // Returns true if the attribute reports a condition.
 bool is_condition_attribute(std::string_view name, std::string_view value);
 
@@ -75,5 +77,8 @@ void remove_conditions(Node& node, ConditionKind kind);
 
 // Returns the node as it would be if all of its conditions had ended.
 Node without_conditions(Node node);
+
+// Returns the node's IP addresses at which the allocation has ports.
+std::set<std::string> port_addresses(const Allocation& alloc);
 
 }  // namespace drover::model

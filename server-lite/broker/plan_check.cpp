@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/plan_check.h"
 
-#include "model/node_faults.h"
+#include "model/node_conditions.h"
 #include "model/status.h"
 #include "model/volumes.h"
 #include "server-lite/scheduler/hardware/fit.h"
@@ -28,7 +28,7 @@ std::string refusal(const State& state, const std::string& node_id, const OnNode
     if (part.placed.empty()) return {};
     if (node->status() != model::kNodeStatusReady) return "node is not ready for placements";
     if (!node_ready(*node)) return "node is not eligible";
-    if (node->attributes().contains(model::kNodeCheckFailure)) return "node check failing";
+    if (const char* label = model::closing_condition(*node)) return label;
     NodeUsage held = state.usage_of(node_id), placed;
     for (const auto& kept : part.kept) add_usage(held, kept);
     for (const auto& record : part.stopped)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/diagnosis/job_blockers.h"
 
+#include "model/node_conditions.h"
 #include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/diagnosis/job_health.h"
@@ -153,8 +154,9 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
         if (forecast.outcome() != model::Forecast::UNKNOWN) break;
         if (metric.dimension_exhausted().contains(std::string(kVolumeFault)))
             return as("capacity", "waiting for a host volume that is unavailable");
-        if (metric.dimension_exhausted().contains(kNodeCheckFails))
-            return as("capacity", "waiting for a node whose check fails; see drover health");
+        for (const auto& [label, nodes] : metric.dimension_exhausted())
+            if (const auto* rule = model::rule_with_label(label))
+                return as("capacity", fmt::format("waiting for a node that {}; see drover health", rule->clause));
     }
     if (forecast.outcome() == model::Forecast::FITS && !forecast.description().empty())
         return as(forecast.reclaims() ? "capacity" : "nodes", forecast.description());

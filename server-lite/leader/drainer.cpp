@@ -4,7 +4,6 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/clock_skew.h"
-#include "model/node_faults.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/new_evals.h"
@@ -40,7 +39,7 @@ int64_t deadline(const Term& term, SuspendDetector& awake, const model::DrainStr
 }
 
 bool has_work_to_move(const model::Node& node) {
-    return node.has_drain_strategy() || node.attributes().contains(model::kEvacuatedDevices);
+    return node.has_drain_strategy() || asks_for_evacuation(node);
 }
 
 // Replicas may have started or failed while there was no leader, so a new one first lets the clients report.

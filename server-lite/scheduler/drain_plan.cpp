@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/drain_plan.h"
 
-#include "model/node_faults.h"
+#include "model/node_conditions.h"
 #include "model/status.h"
 #include "model/template_errors.h"
 #include "server-lite/runs/dependencies.h"
@@ -46,6 +46,17 @@ bool others_are_leaving(const State& state, const model::Node& node) {
     });
 }
 
+// Returns why a system job's allocation would not be replaced on its node, or an empty string.
+std::string obstacle_on_own_node(const State& state, const DrainedGroup& drained, const AllocRecord& record) {
+    const auto node = state.node(record.brief.node_id);
+    if (!node || !node_ready(*node)) return "its node is not eligible";
+    for (const auto& condition : model::conditions_of(*node))
+        if (condition.rule().withheld == model::Withheld::Everything ||
+            model::find_withholding({condition}, *drained.group))
+            return fmt::format("its node {}", condition.rule().clause);
+    return GroupFeasibility(*drained.job, *drained.group, &state).reason(*node);
+}
+
 bool has_failing_template(const AllocRecord& record) {
     return std::ranges::any_of(record.alloc->task_states(), [](const auto& task) {
         return task.second.state() != model::kTaskStateDead && !model::failing_templates(task.second).empty();
@@ -61,6 +72,12 @@ std::map<AllocPtr, std::string> try_to_move(const State& current, const std::vec
     Seeded seeded(0);
     for (const auto& [key, one] : by_group(current, records)) {
         if (!one.group) continue;
+        if (one.job->type() == model::kJobTypeSystem) {
+            for (const auto& record : one.records)
+                if (auto obstacle = obstacle_on_own_node(current, one, *record); !obstacle.empty())
+                    unmovable[record] = std::move(obstacle);
+            continue;
+        }
         const auto wish =
             Fallback(current, one.job).resolve({"", one.group, one.records.front(), std::nullopt});
         const State before = state;  // the placer refers to it
@@ -144,9 +161,15 @@ std::vector<AllocPtr> next_to_drain(const State& state, const model::Node& node,
 }
 
 std::vector<AllocPtr> allocs_to_evacuate(const State& state, const model::Node& node) {
-    if (!node.attributes().contains(model::kEvacuatedDevices)) return {};
+    if (!asks_for_evacuation(node)) return {};
     auto records = drainable_allocs(state, node.id());
-    std::erase_if(records, [&](const AllocPtr& record) { return !has_evacuated_device(state, *record); });
+    std::erase_if(records, [&](const AllocPtr& record) {
+        return !has_evacuated_device(state, *record) && !has_evacuated_address(node, *record);
+    });
+    for (const auto& record : state.node_allocs(node.id()))
+        if (record->job->type() == model::kJobTypeSystem && stays_on_node(*record->alloc) &&
+            has_evacuated_address(node, *record))
+            records.push_back(record);
     return records;
 }
 
@@ -157,6 +180,10 @@ std::vector<AllocPtr> next_to_evacuate(const State& state, const model::Node& no
     for (auto& [key, one] : by_group(state, allocs_to_evacuate(state, node))) {
         // A replacement that has yet to be placed may need the capacity that seems free.
         if (!one.group || awaits_scheduling(state, *one.job)) continue;
+        if (one.job->type() == model::kJobTypeSystem) {  // it has no other replica on this node
+            next.insert(next.end(), one.records.begin(), one.records.end());
+            continue;
+        }
         StopBudget budget(state, *one.job, *one.group, operation);
         budget.sort(one.records);
         for (const auto& record : one.records) {

@@ -2,8 +2,7 @@
 #include "server-lite/scheduler/repairs.h"
 
 #include "base/clock.h"
-#include "model/isolation.h"
-#include "model/node_faults.h"
+#include "model/node_conditions.h"
 #include "model/status.h"
 #include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/state/node_pools.h"
@@ -19,12 +18,7 @@ model::Node repaired_copy(model::Node node) {
     node.set_scheduling_eligibility(std::string(model::kNodeEligible));
     node.clear_drain_strategy();
     node.clear_maintenance();
-    node.mutable_attributes()->erase(model::kNodeCheckFailure);
-    node.mutable_attributes()->erase(model::kDiskPressure);
-    for (auto& group : *node.mutable_node_resources()->mutable_devices())
-        for (auto& device : *group.mutable_instances()) device.set_healthy(true);
-    for (auto& [name, driver] : *node.mutable_drivers()) driver.set_healthy(driver.detected());
-    return node;
+    return model::without_conditions(std::move(node));
 }
 
 }  // namespace
@@ -39,13 +33,8 @@ std::string describe_outage(const model::Node& node, int64_t now) {
     if (!node_ready(node)) return it(node.has_drain_strategy() ? "is draining" : "is ineligible");
     if (node.has_maintenance())
         return it("takes only work that ends before its drain at " + time(maintenance.start_at()));
-    if (node.attributes().contains(model::kNodeCheckFailure)) return it("fails its check");
-    if (node.attributes().contains(model::kDiskPressure)) return it("has a nearly full disk");
-    for (const auto& group : node.node_resources().devices())
-        if (!std::ranges::all_of(group.instances(), &model::NodeDevice::healthy))
-            return it("has an unhealthy or released device");
-    for (const auto& [name, driver] : node.drivers())
-        if (driver.detected() && !driver.healthy()) return it("has an unhealthy driver");
+    for (const auto& condition : model::conditions_of(node))
+        if (condition.rule().withheld != model::Withheld::Nothing) return it(condition.rule().clause);
     return "";
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/strings.h"
 #include "model/csi.h"
+#include "model/node_conditions.h"
 #include "model/node_faults.h"
 #include "model/status.h"
 
@@ -35,6 +36,18 @@ bool has_evacuated_device(const State& state, const AllocRecord& record) {
         for (const auto& given : task.devices())
             if (std::ranges::find_first_of(ids, given.device_ids()) != ids.end()) return true;
     return false;
+}
+
+bool has_evacuated_address(const model::Node& node, const AllocRecord& record) {
+    const auto listed = node.attributes().find(model::kEvacuatedAddresses);
+    if (is_cut_off(&node) || listed == node.attributes().end()) return false;
+    const auto own = model::port_addresses(*record.alloc);
+    return std::ranges::any_of(split(listed->second, ','), [&](const auto& ip) { return own.contains(ip); });
+}
+
+bool asks_for_evacuation(const model::Node& node) {
+    return node.attributes().contains(model::kEvacuatedDevices) ||
+           node.attributes().contains(model::kEvacuatedAddresses);
 }
 
 }  // namespace drover::server

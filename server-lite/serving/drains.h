@@ -15,5 +15,9 @@ bool stays_on_node(const model::Allocation& alloc);
 
 // Returns true if the allocation has a device that its node asks services to leave.
 bool has_evacuated_device(const State& state, const AllocRecord& record);
+// Returns true if the allocation has a port at an address that its node asks services to leave.
+bool has_evacuated_address(const model::Node& node, const AllocRecord& record);
+// Returns true if the node asks services to leave a device or an address.
+bool asks_for_evacuation(const model::Node& node);
 
 }  // namespace drover::server

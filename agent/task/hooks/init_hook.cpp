@@ -67,6 +67,11 @@ class InitHook final : public WaitingHook {
                               });
     }
 
+    // This hook waits for the servers, so another node would do no better.
+    void report_wait(const std::string& reason) override {
+        if (!reason.empty()) control().emit_event(events::task_setup(unix_now(), reason));
+    }
+
     // Writes only to the secrets directory, which is in memory.
     void install(std::string_view environment) {
         auto& context = *control().context();

@@ -26,6 +26,8 @@ class WaitingHook : public LifecycleHook, public std::enable_shared_from_this<Wa
  protected:
     // Must lead to finish() or retry().
     virtual void attempt() = 0;
+    // Shows a new reason for waiting, or the end of the wait as "".
+    virtual void report_wait(const std::string& reason) { control_.await_node(reason); }
 
     TaskControl& control() const { return control_; }
 
@@ -40,7 +42,9 @@ class WaitingHook : public LifecycleHook, public std::enable_shared_from_this<Wa
 
     void finish(Status status) {
         ++run_;
-        std::exchange(done_, nullptr)(std::move(status));
+        const auto done = std::exchange(done_, nullptr);
+        if (status && !reason_.empty()) report_wait("");
+        done(std::move(status));
     }
 
     // Shows a new reason as an event.
@@ -49,8 +53,7 @@ class WaitingHook : public LifecycleHook, public std::enable_shared_from_this<Wa
         timer_.async_wait([weak = weak_from_this(), run = run_](const boost::system::error_code& cancelled) {
             if (const auto self = weak.lock(); self && !cancelled && run == self->run_) self->attempt();
         });
-        if (std::exchange(reason_, reason) != reason)
-            control_.emit_event(events::task_setup(unix_now(), reason));
+        if (std::exchange(reason_, reason) != reason) report_wait(reason);
     }
 
  private:

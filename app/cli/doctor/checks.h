@@ -41,7 +41,7 @@ void check_servers(const Host& host, AgentState agent, const std::shared_ptr<por
 void check_clock_and_enrollment(const Host& host, AgentState agent, Report& report);
 
 // client_checks.cpp
-void check_client(const Host& host, Report& report);
+void check_client(const Host& host, AgentState agent, Report& report);
 
 // plugin_checks.cpp
 struct PluginProbe;

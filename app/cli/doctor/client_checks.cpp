@@ -3,6 +3,7 @@
 #include "agent/common/client_config.h"
 #include "agent/network/cni.h"
 #include "agent/storage/volumes/volume_states.h"
+#include "agent/trials/write_trial.h"
 #include "base/distribution.h"
 #include "base/files.h"
 #include "cgroup/controllers.h"
@@ -10,17 +11,58 @@
 #include "cli/doctor/plugin_probe.h"
 #include "fingerprint/detector.h"
 #include "fingerprint/fingerprint.h"
+#include "http/client.h"
+#include "model/json/json.h"
+#include "model/node_conditions.h"
 
 namespace drover::cli::doctor {
 namespace {
 
-void check_node(const Host& host, Report& report) {
+// Reads the node from its running agent, with the node's own secret as the token.
+Result<model::Node> read_registered_node(const Host& host, const std::string& state_dir) {
+    DROVER_TRY(const auto id, read_file(state_dir + "/client-id"));
+    DROVER_TRY(const auto secret, read_file(state_dir + "/secret-id"));
+    DROVER_TRY(const auto response,
+               http::Client({.unix_socket = host.config.data_dir() + "/agent.sock"})
+                   .call({.url = fmt::format("http://localhost/v1/node/{}", trim(id)),
+                          .headers = {{"X-Nomad-Token", std::string(trim(secret))}}},
+                         10 * kSecond));
+    if (response.status != 200) return Error(Code::Unavailable, response.body);
+    model::Node node;
+    DROVER_CHECK(model::json::decode(response.body, node));
+    return node;
+}
+
+// Reports the running agent's conditions. Without one, reports those that `fingerprinted` and a trial show.
+void check_conditions(const Host& host, AgentState agent, const model::Node& fingerprinted, Report& report) {
+    using Kind = model::ConditionKind;
+    auto client = host.config.client();
+    agent::complete_directories(client, host.config.data_dir());
+    const bool runs = agent == AgentState::Healthy || agent == AgentState::Unhealthy;
+    const auto registered = runs ? read_registered_node(host, client.state_dir()) : Error();
+    auto conditions = model::conditions_of(registered ? *registered : fingerprinted);
+    if (!registered && host.root)
+        if (auto fault = agent::try_writing({client.state_dir(), client.alloc_dir()}); !fault.empty())
+            conditions.push_back({Kind::StateUnwritable, "", std::move(fault)});
+    // Other checks find these without an agent, and know more about their remedies.
+    std::erase_if(conditions, [](const model::NodeCondition& one) {
+        return one.kind == Kind::DiskPressure || one.kind == Kind::VolumeUnavailable || one.kind == Kind::CdiMissing;
+    });
+    for (const auto& condition : conditions)
+        report.problem(condition.rule().withheld == model::Withheld::Everything ? Severity::Error : Severity::Warning,
+                       "node", fmt::format("{}: {}", condition.rule().name, model::describe(condition)),
+                       "The condition ends with its cause. See docs/operating/health.md.");
+    if (host.root && fingerprinted.attributes().contains("cpu.frequency.guessed") && client.cpu_total_compute() == 0)
+        report.note("node", "the cores' speed is unknown, so each counts as 1000 MHz; set client.cpu_total_compute");
+}
+
+void check_node(const Host& host, AgentState agent, Report& report) {
     auto config = host.config;
     // These detectors run external programs, or are covered by the network checks.
     (*config.mutable_client()->mutable_options())["fingerprint.denylist"] +=
         ",bridge,plugins_cni,secrets_plugins,host_volume_plugins";
     const auto node = fingerprint::node_from(config, config.data_dir(), fingerprint::Clouds::Skip);
-    if (node) return;
+    if (node) return host.configured ? check_conditions(host, agent, **node, report) : void();
     if (host.lacks_permission(node.error())) return report.needs_root("config", node.error().message());
     report.problem(Severity::Error, "config", node.error().message(), "Adapt the client block to this host.");
 }
@@ -130,10 +172,10 @@ void check_cni(const Host& host, Report& report) {
 
 }  // namespace
 
-void check_client(const Host& host, Report& report) {
+void check_client(const Host& host, AgentState agent, Report& report) {
     if (const auto missing = fingerprint::missing_for_restricted(); host.root && !missing.empty())
         report.note("isolation", "level restricted needs " + missing);
-    check_node(host, report);
+    check_node(host, agent, report);
     check_volumes(host, report);
     check_cni(host, report);
     const auto probe = probe_plugins(host, report);

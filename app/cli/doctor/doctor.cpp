@@ -144,7 +144,7 @@ void check_host(std::vector<std::string> paths, bool gpus, Report& report) {
     if (const auto level = host.config.server().hold_feature_level(); level > 0)
         report.note("config", fmt::format("hold_feature_level keeps new features above level {} off", level));
     if (host.config.client().enabled())
-        check_client(host, report);
+        check_client(host, agent, report);
     else if (gpus)
         report.problem(Severity::Error, "gpus", "this host is not a client",
                        "Run this command on a node with GPUs.");

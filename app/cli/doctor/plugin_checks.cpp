@@ -7,6 +7,7 @@
 #include "cli/doctor/plugin_probe.h"
 #include "cli/doctor/trial_task.h"
 #include "model/isolation.h"
+#include "model/node_faults.h"
 
 namespace drover::cli::doctor {
 namespace {
@@ -150,9 +151,15 @@ void check_device_group(const sdk::DeviceGroup& group, Report& report) {
 void check_nvidia_setup(const Host& host, const PluginProbe& probe, Report& report) {
     const auto gpus = std::ranges::find(probe.devices, "nvidia", &sdk::DeviceGroup::vendor);
     if (gpus == probe.devices.end()) return;
-    if (gpus->attributes.contains("cdi_missing"))
+    std::vector<std::string> uncovered;
+    for (const auto& group : probe.devices) {
+        if (group.attributes.contains("cdi_missing")) uncovered.push_back(group.name);
+        if (const auto ids = group.attributes.find(model::kCdiMissingIds); ids != group.attributes.end())
+            uncovered.push_back(ids->second.text());
+    }
+    if (!uncovered.empty())
         report.problem(Severity::Warning, "devices",
-                       "the GPUs have no CDI specification, so the node gets no oci tasks with GPUs",
+                       "these GPUs have no CDI specification, so oci tasks cannot use them: " + join(uncovered, ", "),
                        "Install NVIDIA's container toolkit, and run `nvidia-ctk cdi generate "
                        "--output=/etc/cdi/nvidia.yaml`.");
     if (!host.config.client().options().contains("gpu.visible_devices"))

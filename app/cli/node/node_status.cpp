@@ -9,10 +9,9 @@
 #include "cli/output/hardware_text.h"
 #include "cli/output/show.h"
 #include "cli/plugin/plugin_verbs.h"
-#include "model/node_faults.h"
+#include "model/node_conditions.h"
 #include "model/resources.h"
 #include "model/status.h"
-#include "model/volumes.h"
 #include "proto/cluster/health.pb.h"
 #include "proto/model/model.pb.h"
 
@@ -101,6 +100,11 @@ int NodeView::list() {
         rows.push_back(std::move(row));
     }
     in_.io.line(table(rows));
+    for (const auto& node : *nodes)  // not a column, since scripts read the table
+        for (const auto& condition : model::conditions_of(node))
+            if (condition.rule().withheld == model::Withheld::Everything && node.status() == "ready")
+                in_.io.error_line(fmt::format("Node {} {}, and takes no new work; see drover health", node.name(),
+                                              condition.rule().clause));
     show_next_page(in_, *reply);
     ui_hint(in_, client_, "View and manage Nomad clients", "/ui/clients");
     return kExitOk;
@@ -132,8 +136,6 @@ void NodeView::show_basics() {
                        {"CSI Controllers", names(node_.csi_controller_plugins())},
                        {"CSI Drivers", names(node_.csi_node_plugins())}};
     if (node_.has_maintenance()) pairs.emplace_back("Maintenance", maintenance_text(node_.maintenance()));
-    if (node_.attributes().contains(model::kNodeCheckFailure))
-        pairs.emplace_back("Check", "failing, so the node takes no new work; see drover health");
     if (auto attributes = node_.attributes(); attributes.contains("drover.version"))
         pairs.emplace_back(
             "Drover", version_with_revision(attributes["drover.version"], attributes["drover.revision"]));
@@ -159,12 +161,14 @@ void NodeView::show_volumes_and_networks() {
         title(name);
         in_.io.line(table(rows));
     };
-    std::map<std::string, Row> unavailable, volumes, networks;
-    for (const auto& [name, info] : node_.host_volumes())
-        if (const auto fault = model::volume_fault(node_, info.id().empty() ? name : info.id());
-            !fault.empty())
-            unavailable[name] = {name, fault};
-    show("Unavailable Host Volumes", {"Name", "Reason"}, unavailable);
+    std::map<std::string, Row> conditions, volumes, networks;
+    for (auto& condition : model::conditions_of(node_)) {
+        for (const auto& [name, info] : node_.host_volumes())
+            if (!info.id().empty() && info.id() == condition.subject) condition.subject = name;
+        const auto description = model::describe(condition);
+        conditions[condition.rule().name + description] = {condition.rule().name, description};
+    }
+    show("Conditions", {"Condition", "Description"}, conditions);
     if (!verbose_) return;
     for (const auto& [name, info] : node_.host_volumes())
         volumes[name] = {name, true_or_false(info.read_only()), info.path()};

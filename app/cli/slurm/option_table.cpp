@@ -83,7 +83,7 @@ std::span<const OptionRow> option_table() {
         {"scancel",
          "user,u= me name,jobname,n= state,t= partition,p= account,A= signal,s= batch,b full,f quiet,Q",
          Applied, "Signals need the capability alloc-exec."},
-        {"sinfo", "format,o= Node,N long,l noheader,h partition,p= nodes,n= states,t= all,a", Applied,
+        {"sinfo", "format,o= Node,N long,l noheader,h partition,p= nodes,n= states,t= all,a list-reasons,R", Applied,
          "Needs node:read."},
         {"scontrol", "oneliner,o", Applied, ""},
         {"sacctmgr", "noheader,n associations,s parsable2,P", Applied, ""},

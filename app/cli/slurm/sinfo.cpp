@@ -8,6 +8,7 @@
 #include "cli/slurm/commands.h"
 #include "cli/submit/run_submission.h"
 #include "model/device_model.h"
+#include "model/node_conditions.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli::slurm {
@@ -20,7 +21,8 @@ const NodeFields& node_headings() {
         {"", ""},           {"P", "PARTITION"},   {"R", "PARTITION"}, {"a", "AVAIL"},
         {"l", "TIMELIMIT"}, {"L", "DEFAULTTIME"}, {"D", "NODES"},     {"t", "STATE"},
         {"T", "STATE"},     {"N", "NODELIST"},    {"n", "HOSTNAMES"}, {"o", "NODE_ADDR"},
-        {"c", "CPUS"},      {"m", "MEMORY"},      {"G", "GRES"},      {"f", "AVAIL_FEATURES"}};
+        {"c", "CPUS"},      {"m", "MEMORY"},      {"G", "GRES"},      {"f", "AVAIL_FEATURES"},
+        {"E", "REASON"}};
     return kHeadings;
 }
 
@@ -30,11 +32,28 @@ std::pair<std::string, std::string> node_state(const model::NodeListStub& node,
     const auto used = used_cores.find(node.id());
     const bool busy = used != used_cores.end();
     if (node.status() != "ready") return {"down*", "down*"};
-    if (node.scheduling_eligibility() != "eligible")
+    const auto closes_node = [](const model::NodeCondition& condition) {
+        return condition.rule().withheld == model::Withheld::Everything;
+    };
+    if (node.scheduling_eligibility() != "eligible" || std::ranges::any_of(model::conditions_of(node), closes_node))
         return {busy ? "drng" : "drain", busy ? "draining" : "drained"};
     if (!busy) return {"idle", "idle"};
     if (used->second < node.node_resources().cpu().reservable_cpu_cores_size()) return {"mix", "mixed"};
     return {"alloc", "allocated"};
+}
+
+constexpr const char* kNoReason = "none";
+
+// Returns why the node takes no work, or not all work.
+std::string node_reason(const model::NodeListStub& node) {
+    if (node.status() != "ready") return "Not responding";
+    std::vector<std::string> reasons;
+    if (node.scheduling_eligibility() != "eligible") reasons.emplace_back(node.drain() ? "draining" : "ineligible");
+    for (const auto& condition : model::conditions_of(node))
+        if (condition.rule().withheld != model::Withheld::Nothing &&
+            std::ranges::count(reasons, condition.rule().name) == 0)
+            reasons.emplace_back(condition.rule().name);
+    return reasons.empty() ? kNoReason : join(reasons, ",");
 }
 
 Result<std::map<std::string, int64_t>> read_used_cores(api::Client& client) {
@@ -51,7 +70,7 @@ Result<std::map<std::string, int64_t>> read_used_cores(api::Client& client) {
     return used;
 }
 
-// The type is the first word of the model that has a digit, which --gres accepts.
+// Counts the healthy devices. The type is the first word of the model that has a digit, which --gres accepts.
 std::string gres_text(const model::NodeListStub& node) {
     std::vector<std::string> parts;
     for (const auto& group : node.node_resources().devices()) {
@@ -60,7 +79,7 @@ std::string gres_text(const model::NodeListStub& node) {
             words, [](const auto& word) { return word.find_first_of("0123456789") != std::string::npos; });
         if (model::is_accelerator(group) && !model::parent_group(node.node_resources(), group))
             parts.push_back(fmt::format("{}:{}{}", group.type(), type == words.end() ? "" : *type + ":",
-                                        group.instances_size()));
+                                        std::ranges::count_if(group.instances(), &model::NodeDevice::healthy)));
     }
     return parts.empty() ? "(null)" : join(parts, ",");
 }
@@ -78,6 +97,7 @@ NodeFields node_fields(const model::NodeListStub& node, const model::Namespace& 
             {"c", std::to_string(node.node_resources().cpu().reservable_cpu_cores_size())},
             {"m", std::to_string(node.node_resources().memory().memory_mb())},
             {"G", gres_text(node)},
+            {"E", node_reason(node)},
             {"f", "(null)"}};
 }
 
@@ -101,6 +121,7 @@ Result<std::vector<NodeFields>> read_nodes(const Options& options, bool with_fea
             (!pools.empty() && std::ranges::count(pools, node.node_pool()) == 0) ||
             (!states.empty() && std::ranges::none_of(states, has_state)))
             continue;
+        if (options.has("list-reasons") && fields["E"] == kNoReason) continue;
         model::Node whole;
         if (with_features) DROVER_CHECK(client.get_message("/v1/node/" + node.id(), whole));
         if (whole.meta().contains("features")) fields["f"] = whole.meta().at("features");
@@ -118,10 +139,11 @@ Result<int> sinfo(Call& call) {
         return make_error(Code::InvalidArgument, "unexpected argument {:?}", call.args[0]);
     std::string usual = options.has("Node") ? "%8N %.7D %.9P %6t" : "%9P %.5a %.10l %.6D %.6t %N";
     if (options.has("long")) usual = "%9P %.10l %.6D %.10T %.5c %.8m %16G %16f %N";
+    if (options.has("list-reasons")) usual = "%20E %N";
     DROVER_TRY(const auto columns, parse_columns(options.text("format", usual)));
     for (const auto& column : columns)
         if (!node_headings().contains(column.field))
-            return options.invalid("format", "only the fields %P %R %a %l %L %D %t %T %N %n %o %c %m %G %f");
+            return options.invalid("format", "only the fields %P %R %a %l %L %D %t %T %N %n %o %c %m %G %f %E");
     const auto line = [&](NodeFields fields) {
         std::string text;
         for (const auto& column : columns) text += column.cell(fields[column.field], options.has("format"));

@@ -126,9 +126,12 @@ ProblemVector find_unisolated_teams(const State& state) {
 std::string describe_disk_pressure(const State& state, const model::NodeReport& report,
                                    const std::function<bool(std::string_view)>& may_read) {
     std::vector<std::string> users;
+    std::string others;
     for (const auto& user : report.disk_users()) {
         const auto amount = report.short_of_inodes() ? fmt::format("{} files", user.inodes())
                                                      : fmt::format("{} MB", user.bytes() >> 20);
+        if (user.alloc_id().empty() && user.volume_id().empty())
+            others = fmt::format(" Outside allocations and volumes: {}.", amount);
         if (const auto record = state.alloc(user.alloc_id()); record && may_read(record->brief.ns))
             users.push_back(fmt::format("{}/{} ({}) {}", record->brief.ns, record->brief.job_id,
                                         short_id(record->brief.id), amount));
@@ -137,7 +140,7 @@ std::string describe_disk_pressure(const State& state, const model::NodeReport& 
                                         short_id(volume->id()), amount));
     }
     return fmt::format("The disk is nearly {}, so the node takes no new work.",
-                       report.short_of_inodes() ? "out of inodes" : "full") +
+                       report.short_of_inodes() ? "out of inodes" : "full") + others +
            (users.empty() ? " Free space or inodes there." : " Largest: " + join(users, ", "));
 }
 

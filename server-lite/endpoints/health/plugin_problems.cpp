@@ -59,17 +59,6 @@ std::pair<const char*, std::string> describe_plugin_problem(const ReportedProble
 
 }  // namespace
 
-void add_driver_problems(const model::Node& node, ProblemVector& out) {
-    if (node.status() != model::kNodeStatusReady) return;
-    std::map<std::string_view, std::string_view> unhealthy;  // sorted, unlike the node's map
-    for (const auto& [name, driver] : node.drivers())
-        if (driver.detected() && !driver.healthy()) unhealthy[name] = driver.health_description();
-    for (const auto& [name, reason] : unhealthy)
-        add_node_warning(
-            out, "driver-unhealthy", node,
-            fmt::format("Driver {} takes no new tasks{}{}", name, reason.empty() ? "" : ": ", reason), 0);
-}
-
 void add_plugin_problems(const State& state, const model::Node& node, const model::NodeReport& report,
                          const std::function<bool(std::string_view)>& may_read, ProblemVector& out) {
     for (int i = 0; i < std::min(report.plugin_problems_size(), kPluginProblemsPerNodeMax); ++i) {
@@ -80,7 +69,7 @@ void add_plugin_problems(const State& state, const model::Node& node, const mode
         const auto driver = node.drivers().find(reported.plugin());
         if (is_failing && driver != node.drivers().end() && driver->second.detected() &&
             !driver->second.healthy())
-            continue;  // add_driver_problems() reports it
+            continue;  // it is one of the node's conditions
         const bool visible = is_failing || may_read(known ? std::string_view(record->brief.ns) : "*");
         std::string task = "a task";
         if (visible)

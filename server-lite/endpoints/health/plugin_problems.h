@@ -7,9 +7,6 @@
 
 namespace drover::server {
 
-// Adds the drivers of a ready node that are detected but unhealthy.
-void add_driver_problems(const model::Node& node, ProblemVector& out);
-
 // Adds the unfinished plugin work that a node has reported. The job, the task and the error appear only if
 // `may_read` accepts the allocation's namespace or, for an allocation that the servers do not have, "*".
 void add_plugin_problems(const State& state, const model::Node& node, const model::NodeReport& report,

@@ -80,10 +80,14 @@ TEST_F(PluginProblemsTest, OnlyDetectedDriversOfReadyNodesCanBeUnhealthy) {
     drivers["good"].set_healthy(true);
     drivers["bad"].set_detected(true);
     drivers["bad"].set_health_description("no daemon");
-    ProblemVector out;
-    add_driver_problems(node_, out);
+    const auto problems = [this] {
+        State state;
+        state.nodes.put(std::make_shared<model::Node>(node_));
+        return find_node_problems(state, {}, 0, [](std::string_view) { return true; });
+    };
+    const auto out = problems();
     node_.set_status("initializing");
-    add_driver_problems(node_, out);
+    EXPECT_TRUE(problems().empty());
     ASSERT_EQ(out.size(), 1u);
     EXPECT_EQ(out[0].description(), "Driver bad takes no new tasks: no daemon");
 }

@@ -4,11 +4,9 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/clock_skew.h"
-#include "model/device_model.h"
 #include "model/isolation.h"
-#include "model/node_faults.h"
+#include "model/node_conditions.h"
 #include "model/status.h"
-#include "model/volumes.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/diagnosis/job_blockers.h"
 #include "server-lite/diagnosis/job_diagnosis.h"
@@ -20,6 +18,7 @@
 #include "server-lite/runs/alloc_failure.h"
 #include "server-lite/scheduler/drain_plan.h"
 #include "server-lite/scheduler/place/avoided_nodes.h"
+#include "server-lite/serving/drains.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/removals.h"
 #include "server-lite/state/restore.h"
@@ -169,49 +168,29 @@ void add_restore_problems(const State& state, const model::Node& node, const Pro
                                 disks, disks == 1 ? "disk is" : "disks are"));
 }
 
-void add_volume_problems(const State& state, const model::Node& node,
-                         const std::function<bool(std::string_view)>& may_read,
-                         const ProblemSubject& subject) {
-    const auto is_fault = [](const auto& attribute) {
-        return attribute.first.starts_with(model::kVolumeFaultPrefix);
-    };
-    if (std::none_of(node.attributes().begin(), node.attributes().end(), is_fault)) return;
-    std::map<std::string, std::string> names;  // by the volume's key
-    for (const auto& [name, volume] : node.host_volumes()) names[name] = name;
-    for (const auto& volume : state.volumes.in(Volumes::ByNode, node.id()))
-        if (may_read(volume->namespace_())) names[volume->id()] = volume->name();
-    for (const auto& [key, name] : names)
-        if (const auto fault = model::volume_fault(node, key); !fault.empty())
-            subject.add("volume-unavailable", kSeverityCritical,
-                        fmt::format("Host volume {:?}: {}", name, fault));
+// Replaces a volume's key by its name. Returns false if the caller may not read the volume, or it is gone.
+bool name_volume(const State& state, const model::Node& node,
+                 const std::function<bool(std::string_view)>& may_read, std::string& key) {
+    if (node.host_volumes().contains(key)) return true;
+    const auto volume = state.volumes.get(key);
+    if (!volume || volume->node_id() != node.id() || !may_read(volume->namespace_())) return false;
+    key = volume->name();
+    return true;
 }
 
-bool shares_parents_fault(const model::Node& node, const model::NodeDeviceResource& group,
-                          const model::NodeDevice& part) {
-    const auto* parents = model::parent_group(node.node_resources(), group);
-    return parents && std::ranges::any_of(parents->instances(), [&](const model::NodeDevice& one) {
-               return one.id() == part.parent() && !one.healthy();
-           });
-}
-
-void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
-    for (const auto& [key, value] : node.attributes())
-        if (key.starts_with(model::kRdmaAdapterPrefix) && value == "down")
-            subject.add("device-unhealthy", kSeverityCritical,
-                        fmt::format("The port of RDMA adapter {} has gone down. Run on the node: ibstat",
-                                    key.substr(model::kRdmaAdapterPrefix.size())));
-    std::string released;
-    for (const auto& group : node.node_resources().devices())
-        for (const auto& device : group.instances())
-            if (device.health_description().ends_with(model::kInMaintenance))
-                released = device.health_description();
-            else if (!device.healthy() && !shares_parents_fault(node, group, device))
-                subject.add("device-unhealthy", kSeverityCritical,
-                            fmt::format("{} ({} {})",
-                                        device.health_description().empty() ? "Unhealthy"
-                                                                            : device.health_description(),
-                                        group.name(), device.id()));
-    if (!released.empty()) subject.add("gpus-released", kSeverityWarning, "The GPUs are " + released);
+// `report` is null until the node has sent one to this leader.
+void add_conditions(const State& state, const model::Node& node, const model::NodeReport* report,
+                    const std::function<bool(std::string_view)>& may_read, const ProblemSubject& subject) {
+    using Kind = model::ConditionKind;
+    for (auto& condition : model::conditions_of(node)) {
+        const bool of_volume = condition.kind == Kind::VolumeUnavailable || condition.kind == Kind::VolumeReplaced;
+        if (of_volume && !name_volume(state, node, may_read, condition.subject)) continue;
+        // A node that is initializing may still be waiting for its drivers.
+        if (condition.kind == Kind::DriverUnhealthy && node.status() != model::kNodeStatusReady) continue;
+        subject.add(condition.rule().name, condition.rule().critical ? kSeverityCritical : kSeverityWarning,
+                    condition.kind == Kind::DiskPressure && report ? describe_disk_pressure(state, *report, may_read)
+                                                                   : model::describe(condition));
+    }
 }
 
 void add_evacuation_problems(const State& state, const model::Node& node, int64_t now, ProblemVector& out) {
@@ -223,8 +202,8 @@ void add_evacuation_problems(const State& state, const model::Node& node, int64_
             ProblemSubject(out, *record->job)
                 .add("drain-waiting", kSeverityWarning,
                      fmt::format(
-                         "Allocation {:.8} should leave its device on node {:?}, but fits nowhere else: {}",
-                         record->brief.id, node.name(), unmovable.at(record)));
+                         "Allocation {:.8} should leave its {} on node {:?}, but fits nowhere else: {}",
+                         record->brief.id, has_evacuated_device(state, *record) ? "device" : "address", node.name(), unmovable.at(record)));
 }
 
 void add_gpu_overuse(const State& state, const model::Node& node, const Heartbeats::Received& received,
@@ -306,23 +285,14 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
             return;
         }
         add_restore_problems(state, *node, subject);
-        add_device_problems(*node, subject);
-        if (const auto check = node->attributes().find(model::kNodeCheckFailure);
-            check != node->attributes().end())
-            subject.add("node-check-failing", kSeverityCritical,
-                        "The node takes no new work: " + check->second);
-        add_volume_problems(state, *node, may_read, subject);
-        add_driver_problems(*node, out);
-        if (any_isolated) add_runtime_problem(state, *node, subject);
         const auto found = reports.find(node->id());
+        add_conditions(state, *node, found == reports.end() ? nullptr : &found->second->report, may_read, subject);
+        if (any_isolated) add_runtime_problem(state, *node, subject);
         if (found == reports.end()) return;
         add_clock_problem(subject, found->second->report.time(), found->second->time);
         add_disk_problem(subject, found->second->report.full_disk());
         add_gpu_overuse(state, *node, *found->second, subject);
         add_plugin_problems(state, *node, found->second->report, may_read, out);
-        if (node->attributes().contains(model::kDiskPressure))
-            subject.add("disk-pressure", kSeverityWarning,
-                        describe_disk_pressure(state, found->second->report, may_read));
         for (const auto& certificate : found->second->report.certificates())
             certificates.add(subject, certificate);
     });

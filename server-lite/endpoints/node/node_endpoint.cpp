@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/uuid.h"
+#include "model/node_conditions.h"
 #include "model/node_instance.h"
 #include "model/status.h"
 #include "model/volumes.h"
@@ -377,6 +378,8 @@ model::NodeListStub stub_of(const Node& node, const cluster::NodeListRequest& r)
     if (r.os())
         if (auto os = node.attributes().find("os.name"); os != node.attributes().end())
             (*stub.mutable_attributes())["os.name"] = os->second;
+    for (const auto& [name, value] : node.attributes())
+        if (model::is_condition_attribute(name, value)) (*stub.mutable_attributes())[name] = value;
     stub.set_datacenter(node.datacenter());
     stub.set_name(node.name());
     stub.set_node_class(node.node_class());

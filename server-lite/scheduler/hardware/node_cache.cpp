@@ -3,8 +3,6 @@
 
 #include <unordered_map>
 
-#include "model/isolation.h"
-#include "model/node_faults.h"
 #include "server-lite/scheduler/hardware/constraints.h"
 #include "server-lite/scheduler/hardware/device_match.h"
 
@@ -51,6 +49,16 @@ void add_accelerators(const model::Node& node, NodeCache& cache) {
     }
 }
 
+void add_conditions(NodeCache::Entry& entry) {
+    auto conditions = model::conditions_of(*entry.node);
+    entry.disk_pressure =
+        std::ranges::count(conditions, model::ConditionKind::DiskPressure, &model::NodeCondition::kind) > 0;
+    std::erase_if(conditions, [](const model::NodeCondition& one) {
+        return !one.rule().label && one.kind != model::ConditionKind::AddressGone;
+    });
+    if (!conditions.empty()) entry.conditions = std::make_shared<model::NodeConditions>(std::move(conditions));
+}
+
 // Builds the cache for `state`, reusing the entries in `last` for unchanged nodes. Stored nodes are immutable
 // and the cache keeps them alive, so an equal pointer means an unchanged node.
 NodeCache updated_cache(const NodeCache& last, const State& state) {
@@ -76,8 +84,7 @@ NodeCache updated_cache(const NodeCache& last, const State& state) {
                                    kind_of(kind_key(*node, *hardware), *node), hardware});
             out.entries.back().has_gpus = out.entries.back().hardware->accelerators > 0;
             out.entries.back().has_maintenance = node->has_maintenance();
-            out.entries.back().disk_pressure = node->attributes().contains(model::kDiskPressure);
-            out.entries.back().check_fails = node->attributes().contains(model::kNodeCheckFailure);
+            add_conditions(out.entries.back());
         }
     });
     for (const auto& kind : out.kinds) add_accelerators(*kind.sample, out);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "model/device_model.h"
+#include "model/node_conditions.h"
 #include "server-lite/scheduler/hardware/hardware.h"
 
 namespace drover::server {
@@ -21,7 +22,8 @@ struct NodeCache {
         bool has_gpus = false;  // saves reading `hardware`
         bool has_maintenance = false;
         bool disk_pressure = false;
-        bool check_fails = false;
+        // Those that can keep a group off the whole node, and lost addresses. Null if there are none.
+        std::shared_ptr<const model::NodeConditions> conditions = nullptr;
     };
     // Nodes of one kind agree in class, datacenter, pool, readiness, healthy drivers, network modes, the
     // number and sharing of healthy devices, and whether they have a default address.

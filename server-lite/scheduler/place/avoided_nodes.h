@@ -10,8 +10,6 @@
 
 namespace drover::server {
 
-inline constexpr const char* kNodeCheckFails = "node check failing";
-
 inline constexpr char kNodeAvoided[] = "the job has failed on the node";
 
 // The longest that a group waits for other nodes at a time: unless it works on one, and if it does.

@@ -5,7 +5,6 @@
 
 #include "model/status.h"
 #include "server-lite/scheduler/place/availability.h"
-#include "server-lite/scheduler/place/avoided_nodes.h"
 #include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/state/node_pools.h"
 
@@ -51,7 +50,7 @@ void CandidateNodes::add_eligible(const State& state, Seeded& seeded, const Futu
         all_.push_back({eligible_.back(), entry.available, entry.allocs_max, entry.kind, entry.hardware.get(),
                         idle, entry.has_gpus});
         all_.back().disk_pressure = entry.disk_pressure;
-        if (entry.check_fails) all_.back().closed = kNodeCheckFails;
+        all_.back().conditions = entry.conditions.get();
     }
     auto next = by_id_.begin();
     state.usage.each([&](std::string_view id, const UsagePtr& usage) {

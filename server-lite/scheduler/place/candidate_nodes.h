@@ -28,6 +28,7 @@ struct CandidateNode {
     int64_t reserved_from = 0;  // the start of the last reservation that `usage` includes
     bool drain_ahead = false;   // an announced drain would interrupt the job
     bool disk_pressure = false;
+    const model::NodeConditions* conditions = nullptr;  // owned by the NodeCache
     const char* closed = nullptr;  // why the node takes no new allocation of the job
 
     const std::string& id() const { return node->id(); }

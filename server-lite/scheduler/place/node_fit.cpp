@@ -27,6 +27,8 @@ bool relieves_disk(const GroupView& group, const CandidateNode& node, const Node
 const char* node_fault(const GroupView& group, const CandidateNode& node, const NodeUsage& usage) {
     if (group.volumes.has_volumes() && group.volumes.fault_on(*node.node)) return kVolumeFault;
     if (node.disk_pressure && !relieves_disk(group, node, usage)) return "disk nearly full";
+    if (const auto* condition = node.conditions ? model::find_withholding(*node.conditions, *group.group) : nullptr)
+        return condition->rule().label;
     return node.closed;
 }
 
@@ -47,13 +49,22 @@ Misfit check_properties(const GroupView& group, const model::Node& node) {
     return {};
 }
 
+// A task that was given a port at an address which has gone probably listens on all addresses.
+bool is_held_at_lost_address(const CandidateNode& node, const NodeUsage& usage, int64_t port) {
+    return node.conditions && std::ranges::any_of(*node.conditions, [&](const model::NodeCondition& one) {
+               return one.kind == model::ConditionKind::AddressGone && usage.ports.contains({one.subject, port});
+           });
+}
+
 // Returns the first static port that is not available, or null.
-const model::Port* colliding_port(const GroupView& group, const model::Node& node, const NodeUsage& usage) {
+const model::Port* colliding_port(const GroupView& group, const CandidateNode& candidate, const NodeUsage& usage) {
     if (group.static_ports.empty()) return nullptr;
+    const auto& node = *candidate.node;
     const auto reserved = reserved_ports(node);
     for (const model::Port* port : group.static_ports) {
         const std::string ip = address_of(node, port->host_network());
         if (ip.empty() || !port_free(usage.ports, reserved, ip, port->value())) return port;
+        if (is_held_at_lost_address(candidate, usage, port->value())) return port;
     }
     return nullptr;
 }
@@ -75,7 +86,7 @@ NodeFit check_fit(const GroupView& group, const CandidateNode& node, const NodeU
     if (breaks_distinct_hosts(group, node)) return {{Kind::Filtered, model::kDistinctHostsLabel}};
     if (!group.properties.empty())
         if (auto misfit = check_properties(group, *node.node)) return {std::move(misfit)};
-    if (const auto* port = colliding_port(group, *node.node, usage))
+    if (const auto* port = colliding_port(group, node, usage))
         return {{Kind::Ports, port_collision_label(*port)}};
 
     NodeFit out;

@@ -21,7 +21,8 @@ bool scores_idle_nodes_alike(const GroupView& group) {
 bool is_idle(const CandidateNode& node) {
     const auto& usage = *node.usage;
     const bool unused = usage.allocs <= 0 && usage.devices.empty() && usage.used == model::Comparable();
-    return unused && node.job_groups.empty() && !node.closed && !node.disk_pressure && !node.drain_ahead;
+    const bool unrestricted = !node.closed && !node.conditions && !node.disk_pressure && !node.drain_ahead;
+    return unused && unrestricted && node.job_groups.empty();
 }
 
 void MisfitCounts::count(const model::Node& node, const Misfit& misfit, int by) {

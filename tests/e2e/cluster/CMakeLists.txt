@@ -4,6 +4,7 @@ drover_python_test(NAME cluster_faults SLOW LABEL e2e SCRIPT faults_test.py TIME
 drover_python_test(NAME cluster_failed_updates LABEL e2e SCRIPT failed_updates_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_five_machines SLOW LABEL e2e SCRIPT five_machines_test.py TIMEOUT 900)
 drover_python_test(NAME cluster_machine_setup SLOW LABEL e2e SCRIPT machine_setup_test.py TIMEOUT 600)
+drover_python_test(NAME cluster_node_conditions SLOW LABEL e2e SCRIPT node_conditions_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_isolated_server LABEL e2e SCRIPT isolated_server_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_full_follower SLOW LABEL e2e SCRIPT full_follower_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_keepalive LABEL e2e SCRIPT keepalive_test.py TIMEOUT 600)

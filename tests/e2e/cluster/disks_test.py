@@ -15,9 +15,9 @@ from servers import Server, agree, health, wait_voters
 
 
 class Disk:
-    """A separate ext4 file system for a server's data directory."""
+    """A separate ext4 file system for an agent's data directory."""
 
-    def __init__(self, server: Server, megabytes: int = 64) -> None:
+    def __init__(self, server: Agent, megabytes: int = 64) -> None:
         self.place, self.image = server.data_dir, f"{server.dir}/disk"
         os.mkdir(self.place)
         with open(self.image, "wb") as file:

@@ -77,8 +77,10 @@ bool Client::boot() {
     if (shutting_down_) return !std::exchange(reboots_, true);
     if (std::exchange(agent_runs_, true)) return false;
     for (const auto& [id, stored] : store) {
-        memory_.fetched[id] = stored.alloc->alloc_modify_index();
-        if (stored.record.terminal_at_ns() == 0) memory_.gate.add_started(*stored.alloc);
+        if (stored.record.terminal_at_ns() == 0)
+            memory_.gate.add_started(*stored.alloc);
+        else
+            memory_.fetched[id] = stored.alloc->alloc_modify_index();
         (runners[id] = std::make_shared<Runner>(*this, stored.alloc))->begin(&stored);
     }
     memory_.response_due = world.mono_now() + 10 * kSecond;
@@ -105,6 +107,12 @@ bool Client::kill_agent() {
             if (shutting_down_ && agent::StopRequest::load(record).kind() == agent::StopRequest::Shutdown)
                 for (auto& process : ledger.attempts.at(id).processes)
                     process.told_to_stop |= process.running && process.task == task;
+    if (last_written_) {
+        // An end that is neither stored nor reported is unknown.
+        for (const auto& [id, runner] : runners) runner->attempt.repeat_allowed |= runner->attempt.reported_at == 0;
+        store = *std::exchange(last_written_, std::nullopt);
+        model::remove_conditions(node_, model::ConditionKind::StateUnwritable);
+    }
     runners.clear();
     memory_ = {};
     ++agents_;
@@ -149,7 +157,30 @@ bool Client::set_partitioned(bool partitioned) {
     return std::exchange(partitioned_, partitioned) != partitioned;
 }
 
+bool Client::set_disk_broken(bool broken) {
+    if (broken == disk_is_broken() || !agent_runs_) return false;
+    last_written_ = broken ? std::optional(store) : std::nullopt;
+    model::remove_conditions(node_, model::ConditionKind::StateUnwritable);
+    if (broken) model::add_condition(node_, {model::ConditionKind::StateUnwritable, "", "read-only"});
+    update_node();
+    return true;
+}
+
+// Reports at once what an agent reports after a minute.
+bool Client::change_address() {
+    auto& address = *node_.mutable_node_resources()->mutable_node_networks(0)->mutable_addresses(0);
+    model::add_condition(node_, {model::ConditionKind::AddressGone, address.address(), "Services move"});
+    auto& evacuated = (*node_.mutable_attributes())[model::kEvacuatedAddresses];
+    evacuated += (evacuated.empty() ? "" : ",") + address.address();
+    address.set_address(fmt::format("192.0.2.{}", ++address_));
+    if (agent_runs_) update_node();
+    return true;
+}
+
 bool Client::change_hardware(std::string_view verb) {
+    if (verb == "change-address") return change_address();
+    if (verb == "break-disk") return set_disk_broken(true);
+    const bool repaired_disk = verb == "repair-hardware" && set_disk_broken(false);
     if (verb == "break-node") return !std::exchange(fails_batch_tasks, true);
     if (verb == "break-setup") return !std::exchange(fails_batch_setup, true);
     auto& attributes = *node_.mutable_attributes();
@@ -163,7 +194,7 @@ bool Client::change_hardware(std::string_view verb) {
     }
     gpu.set_healthy(!attributes.contains(model::kEvacuatedDevices));
     if (attributes.size() != before && agent_runs_) update_node();
-    return attributes.size() != before;
+    return repaired_disk || attributes.size() != before;
 }
 
 bool Client::set_volume_hung(bool hung) {
@@ -378,10 +409,14 @@ void Client::apply(const AllocList& list, std::vector<model::Allocation> allocs)
         memory_.fetched[alloc->id()] = alloc->alloc_modify_index();
         if (model::server_terminal(*alloc))
             memory_.gate.mark_stopping(alloc->id(), agent::is_urgent_stop(*alloc));
-        if (runners.contains(alloc->id()))
-            runners.at(alloc->id())->update(alloc);
-        else if (!shutting_down_)
-            add(alloc);
+        if (!runners.contains(alloc->id())) {
+            if (!shutting_down_) add(alloc);
+            continue;
+        }
+        auto& runner = *runners.at(alloc->id());
+        const bool is_unchanged = !memory_.contacted && !kept_.contains(alloc->id()) &&
+                                  alloc->alloc_modify_index() == runner.attempt.alloc->alloc_modify_index();
+        if (!is_unchanged || agent::has_final_report(*alloc)) runner.update(alloc);
     }
     for (const auto& [id, runner] : runners) {
         if (list.contains(id) || kept_.contains(id)) continue;

@@ -4,6 +4,7 @@
 #pragma once
 #include "agent/alloc/alloc_spec.h"
 #include "agent/alloc/start_gate.h"
+#include "model/node_conditions.h"
 #include "model/node_faults.h"
 #include "model/volumes.h"
 #include "simulator/servers.h"
@@ -82,6 +83,7 @@ class Client {
 
     const model::Node& node() const { return node_; }
     bool is_healthy() const { return agent_runs_ && !partitioned_ && !shutting_down_; }
+    bool disk_is_broken() const { return last_written_.has_value(); }
     bool volume_hangs() const { return !model::volume_fault(node_, volume_id).empty(); }
     std::string boot_id() const { return std::to_string(boots_); }
 
@@ -128,6 +130,8 @@ class Client {
     void advance_gate();
     void advance_shutdown(int seconds);
     void mark_fault();
+    bool set_disk_broken(bool broken);
+    bool change_address();
 
     // What an agent loses when it ends.
     struct Memory {
@@ -143,6 +147,9 @@ class Client {
     const int64_t report_delay_;
     Memory memory_;
     std::set<std::string> kept_;  // allocations that a restore has removed
+    // While the disk is broken, what it has of `store`. The disk works again when the agent has ended.
+    std::optional<std::map<std::string, StoredAlloc>> last_written_;
+    int address_ = 1;
     uint64_t boots_ = 1, agents_ = 0;
     bool agent_runs_ = false, partitioned_ = false, shutting_down_ = false, reboots_ = false;
 };

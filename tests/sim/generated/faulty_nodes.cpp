@@ -2,7 +2,7 @@
 #include "tests/sim/generated/faulty_nodes.h"
 
 #include "base/clock.h"
-#include "model/node_faults.h"
+#include "model/node_conditions.h"
 #include "model/runs.h"
 
 namespace drover::server::sim::generated {
@@ -29,7 +29,7 @@ bool has_other_node(const State& state, std::string_view node_id, uint64_t since
     bool found = false;
     state.nodes.each([&](std::string_view id, const NodePtr& node) {
         found |= id != node_id && node_ready(*node) && node->modify_index() < since &&
-                 !node->attributes().contains(model::kNodeCheckFailure);
+                 !model::closing_condition(*node);
     });
     return found;
 }

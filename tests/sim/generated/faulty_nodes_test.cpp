@@ -137,6 +137,39 @@ TEST_F(FaultyNode, AFailedSetupIsExcusedFiveTimesWithAGrowingDelay) {
     EXPECT_EQ(count("failed"), 1);
 }
 
+TEST_F(FaultyNode, ABrokenDiskReportsExitsAndTakesNoWork) {
+    play("cluster\nrun job=first runs=20 no-requeue\nwait s=5\nbreak-disk node=0\nrun job=a no-requeue\nwait s=60");
+    EXPECT_EQ(cluster_->state()->summary("default", "first")->outcome(), "succeeded");
+    EXPECT_NE(problems().find("state-unwritable"), std::string::npos) << problems();
+    EXPECT_NE(queue_reason().find("node n0 cannot write its state"), std::string::npos) << queue_reason();
+    play("power-off node=0\nboot node=0\nwait s=100");  // the ledger checks that `first` does not run again
+    EXPECT_EQ(count("succeeded"), 1);
+    EXPECT_EQ(cluster_->state()->job_allocs("default", "first").at(0)->brief.end_cause, model::END_SUCCEEDED);
+}
+
+TEST_F(FaultyNode, ARunThatWaitsForItsNodeReturnsToTheQueueAtNoCost) {
+    play("cluster\nrun job=a volume no-requeue\nhang-volume node=0\nwait s=290");
+    EXPECT_EQ(cluster_->state()->usage_of(cluster_->clients[0].node().id()).allocs, 1);
+    play("wait s=20");
+    EXPECT_EQ(cluster_->state()->usage_of(cluster_->clients[0].node().id()).allocs, 0);
+    play("repair-volume node=0\nwait s=100");
+    EXPECT_EQ(count("succeeded"), 1);
+}
+
+TEST_F(FaultyNode, OnlyServicesAndSystemJobsLeaveALostAddress) {
+    for (const std::string type : {"service", "system", "batch"}) {
+        play(fmt::format("cluster\nrun job=a type={} port {}\nwait s=30\nchange-address node=0\nwait s=30", type,
+                         type == "batch" ? "runs=100" : ""));
+        play("run job=b port runs=100\nwait s=10");
+        EXPECT_TRUE(cluster_->state()->job_allocs("default", "b").empty()) << type;
+        std::set<std::string> addresses;
+        for (const auto& record : cluster_->state()->job_allocs("default", "a"))
+            if (!record->brief.terminal()) addresses.merge(model::port_addresses(*record->alloc));
+        EXPECT_EQ(addresses, std::set<std::string>{type == "batch" ? "192.0.2.1" : "192.0.2.2"}) << type;
+        EXPECT_EQ(cluster_->ledger.violation(), "");
+    }
+}
+
 TEST_F(FaultyNode, AFailedCheckExcusesOnlyWorkThatMayBeRepeated) {
     play("cluster nodes=2\nbreak-node node=1 checked");
     occupy_first_node(60);

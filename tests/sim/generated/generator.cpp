@@ -108,6 +108,9 @@ const std::vector<std::vector<std::string_view>> kOperations = {
     {"evacuate-gpu node", "wait s=20|60", "repair-hardware node"},
     {"fail-check node", "stop-alloc|crash-task job", "repair-hardware node"},
     {"break-node node", "wait s=20|60", "repair-hardware node"},
+    {"run job", "break-disk node", "wait s=20|60", "repair-hardware|power-off|kill-agent node", "boot node"},
+    {"change-address node"},
+    {"run job", "hang-volume node", "wait s=310", "repair-volume node"},
     {"power-off node", "purge-node node", "boot node"},
     {"gc"},
     {"power-off|partition node", "wait s=40", "gc", "boot node"},
@@ -183,7 +186,8 @@ class Generator {
             if (const auto& steps = kOperations[pick(kOperations.size())]; suits(steps.back()))
                 operations_.push_back(steps);
         for (const auto& steps : operations_) {
-            if (steps[0] == "hang-volume node") features_.push_back({"sbSB", "volume", "groups"});
+            if (steps[0] == "change-address node") features_.push_back({"sbSB", "port"});
+            if (steps.back() == "repair-volume node") features_.push_back({"sbSB", "volume", "groups"});
             if (steps[0] == "evacuate-gpu node") features_.push_back({"sb", "gpus=1 gpu-share=5|8"});
             if (steps[0] == "shut-down node") features_.push_back({"b", "requeue limit=15|50?"});
             if (steps[0] == "shut-down node") features_.push_back({"b", "requeue gang=together", "array"});

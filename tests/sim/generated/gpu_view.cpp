@@ -2,7 +2,7 @@
 #include "tests/sim/generated/gpu_view.h"
 
 #include "model/gangs.h"
-#include "model/node_faults.h"
+#include "model/node_conditions.h"
 #include "model/status.h"
 
 namespace drover::server::sim::generated {
@@ -99,7 +99,7 @@ GpuView::GpuView(StatePtr of, int64_t at) : state(std::move(of)), time(at) {
     });
     state->nodes.each([&](std::string_view, const NodePtr& node) {
         const bool may_refuse_work =
-            node->attributes().contains(model::kNodeCheckFailure) || node->maintenance().has_drain_spec();
+            model::closing_condition(*node) || node->maintenance().has_drain_spec();
         if (!node_ready(*node) || may_refuse_work) return;
         auto& open = open_nodes_.emplace_back(OpenNode{node, {}});
         for (const auto& gpu : node->node_resources().devices(0).instances())

@@ -102,8 +102,8 @@ void Runner::perform(const agent::AllocAction& action) {
         client_.store[attempt.id].record = persist->record;
         reply(alloc_event::Stored{});
     } else if (std::holds_alternative<BuildDirs>(action)) {
-        const bool fails = client_.fails_batch_setup && !machine_.has_run() &&
-                           attempt.alloc->job().type() == model::kJobTypeBatch;
+        const bool is_batch = attempt.alloc->job().type() == model::kJobTypeBatch;
+        const bool fails = !machine_.has_run() && (client_.disk_is_broken() || (client_.fails_batch_setup && is_batch));
         attempt.setup_failed |= fails;
         reply(alloc_event::DirsBuilt{fails ? "no space left on device" : ""});
     } else if (std::holds_alternative<PrepareHooks>(action)) {
@@ -172,9 +172,13 @@ void Runner::await_handover(const model::Allocation& current) {
 // Only the main task mounts the group's volume.
 void Runner::await_volume(const std::string& task) {
     after(700 * kMillisecond, [this, task] {
-        const bool waits = task == "main" && !attempt.group().volumes().empty() && client_.volume_hangs() &&
-                           !tasks_.at(task).machine.stop_request().kills();
-        waits ? await_volume(task) : input(task, task_event::SetupDone{});
+        const auto& machine = tasks_.at(task).machine;
+        attempt.setup_failed |= machine.node_wait() && machine.failed();  // it was given back
+        if (task != "main" || attempt.group().volumes().empty() || !client_.volume_hangs() ||
+            machine.stop_request().kills())
+            return input(task, task_event::SetupDone{});
+        if (!machine.node_wait()) input(task, task_event::AwaitsNode{"Waiting for a volume"});
+        await_volume(task);
     });
 }
 
@@ -184,6 +188,7 @@ void Runner::write_status(model::Allocation& out) const {
     for (const auto& [name, task] : tasks_)
         (*out.mutable_task_states())[name] = task.machine.record().state();
     agent::write_node_fault(out);
+    agent::keep_final_report(*attempt.alloc, out);
 }
 
 void Runner::report() {
@@ -242,6 +247,10 @@ void Runner::perform(const std::string& name, const agent::TaskAction& action) {
         client_.store[attempt.id].tasks[name].ParseFromString(persist->record);
     } else if (std::holds_alternative<RunSetup>(action)) {
         await_volume(name);
+    } else if (std::holds_alternative<StartTask>(action) && client_.disk_is_broken()) {
+        attempt.setup_failed = attempt.node_failed = true;
+        reply(1, task_event::StartFailed{"read-only", Retry::No, false,
+                                         model::runs_to_completion(attempt.alloc->job().type())});
     } else if (const auto* start = std::get_if<StartTask>(&action)) {
         client_.start_process(attempt, name, start->task_id);
         reply(100, task_event::Started{});

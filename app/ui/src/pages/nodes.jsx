@@ -26,7 +26,7 @@ import { usePolled } from '../data/polling.js';
 import { to, useParam } from '../data/route.js';
 import { Action, Check, Field, Long } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
-import { ProblemNotices } from '../parts/attention.jsx';
+import { ProblemNotices, ProblemTag, useProblems } from '../parts/attention.jsx';
 import { AgentLogLink, Ago, Bar, Card, Facts, Head, Loaded, Search, Status } from '../parts/basics.jsx';
 import { NodeMeta } from '../parts/node_meta.jsx';
 import { Legend, Meter, RESERVED, ResourceCell, ResourceGauge, USED } from '../parts/resources.jsx';
@@ -51,8 +51,17 @@ const COLUMNS = [
   { name: 'Allocations', by: (node) => node.allocs.length },
 ];
 
+// Returns no column while no node has a problem. The servers list the most serious problems first.
+function problemColumns(problems = []) {
+  const first = new Map([...problems].reverse().map((problem) => [problem.NodeID, problem]));
+  first.delete(undefined);
+  const cell = (node) => <ProblemTag of={first.get(node.ID)} />;
+  return first.size ? [{ name: 'Problem', by: (node) => first.get(node.ID)?.Kind ?? '', cell }] : [];
+}
+
 export function Nodes() {
   const { nodes } = useLoadedNodes();
+  const problems = problemColumns(useProblems().data?.Problems);
   const used = useUsed();
   const [search, setSearch] = useParam('q');
   const fits = matcher(search);
@@ -73,7 +82,7 @@ export function Nodes() {
         {(list) => (
           <Table
             label="Nodes"
-            columns={[...COLUMNS, ...RESOURCES.map((resource) => resourceColumn(resource, used))]}
+            columns={[...COLUMNS, ...problems, ...RESOURCES.map((resource) => resourceColumn(resource, used))]}
             rows={list.filter(shown)}
             href={(node) => to.node(node.ID)}
             order="Node"

@@ -16,9 +16,10 @@ const TITLES = {
   'gpu-overused': 'GPU overused',
   'gpus-idle': 'GPUs idle',
   'gpus-released': 'GPUs released',
+  'cdi-missing': 'CDI entry missing',
 };
 
-const useProblems = () => usePolled('/v1/problems?namespace=*');
+export const useProblems = () => usePolled('/v1/problems?namespace=*');
 const toneOf = (problem) => (problem.Severity === 'critical' ? 'bad' : 'warn');
 const titleOf = ({ Kind }) => TITLES[Kind] ?? Kind[0].toUpperCase() + Kind.slice(1).replaceAll('-', ' ');
 
@@ -88,6 +89,14 @@ export function Attention() {
     </Card>
   );
 }
+
+// Names a node's most serious problem, in a list of nodes.
+export const ProblemTag = ({ of }) =>
+  of && (
+    <span class={`status ${toneOf(of)}`} title={of.Description}>
+      {titleOf(of)}
+    </span>
+  );
 
 // Shows the problems that `about` selects as notices, on the page of a node or of the servers.
 export const ProblemNotices = ({ about }) =>

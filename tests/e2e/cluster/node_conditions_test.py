@@ -1,0 +1,88 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A worker finds its own faults, takes no work that needs what is broken, and follows its machine."""
+import contextlib
+import os
+import subprocess
+import unittest
+from pathlib import Path
+
+from disks_test import Disk
+from drover import Agent, job, task, wait_for
+from network import Network
+from servers import Server, health
+
+NO_RETRY = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "Requeue": False,
+            "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
+
+
+def problems(server: Agent) -> str:
+    return str(server.cli("health", ok=False).stdout)
+
+
+def statuses(server: Agent, job_id: str) -> list[str]:
+    return [alloc["ClientStatus"] for alloc in server.allocs(job_id)]
+
+
+class NodeConditions(unittest.TestCase):
+    def test_a_read_only_disk_costs_no_job(self) -> None:
+        with contextlib.ExitStack() as stack:
+            server = stack.push(Server("a")).start(ready=False)
+            worker = stack.push(Agent(server=False, servers=[server.rpc_address]))
+            disk = Disk(worker)
+            worker.start()
+            ends, starts, beats = (Path(worker.dir, name) for name in ("ends", "starts", "beats"))
+            server.run_job(job("first", [task(command="/bin/sh", args=[
+                "-c", f"echo >>{starts}; until [ -e {ends} ]; do sleep 0.1; done"])], "batch", **NO_RETRY))
+            server.run_job(job("talks", [task(command="/bin/sh", args=[
+                "-c", f"until [ -e {ends} ]; do sleep 0.1; done; head -c 8000000 /dev/zero; touch {beats}; sleep 999"])]))
+            for name in ("first", "talks"):
+                server.wait_running(name, 1)
+            os.sync()
+
+            disk.fail()
+            server.run_job(job("second", [task(command="/bin/true", args=[])], "batch", **NO_RETRY))
+            ends.touch()
+            server.wait_status("first", "complete")
+            wait_for("a service that is not blocked by its output", beats.exists)
+            wait_for("the condition", lambda: "state-unwritable" in problems(server))
+            wait_for("no allocation that waits on the node", lambda: "pending" not in statuses(server, "second"))
+            self.assertEqual(statuses(server, "talks"), ["running"])
+            self.assertEqual(health(worker, "client")[0], 500)
+            self.assertIn("cannot write its state", server.cli("node", "status").stderr)
+            self.assertRegex(server.cli("slurm", "sinfo", "-R", "-o", "%E %t").stdout, "state-unwritable dr")
+            self.assertRegex(worker.cli("doctor", "-config", worker.config, ok=False).stdout,
+                             r"error +node +state-unwritable")
+
+            worker.kill9()
+            worker.kill_the_rest()
+            for mount in sorted(worker.mounts(), reverse=True)[:-1]:
+                subprocess.run(["umount", "-l", mount], check=True)
+            wait_for("an unused disk", lambda: subprocess.run(["umount", disk.place], check=False).returncode == 0)
+            disk.mount()
+            worker.start()
+            server.wait_status("second", "complete")
+            self.assertNotIn("state-unwritable", problems(server))
+            self.assertEqual((starts.read_text(), statuses(server, "first")), ("\n", ["complete"]))
+            self.assertNotIn("Killed", [event["Type"] for event in server.allocs("first")[0]["TaskStates"]["t"]["Events"]])
+
+    def test_services_follow_a_new_address(self) -> None:
+        server_host, worker_host = Network(2).hosts  # neither has a default route
+        with contextlib.ExitStack() as stack:
+            server = stack.push(Server("a", host=server_host)).start(ready=False)
+            worker = stack.enter_context(Agent(server=False, servers=[server.rpc_address], host=worker_host))
+            port = {"Networks": [{"DynamicPorts": [{"Label": "http"}]}],
+                    "Services": [{"Name": "web", "PortLabel": "http", "Provider": "nomad"}]}
+            server.run_job(job("web", [task()], **port))
+
+            def addresses() -> list[str]:
+                return [one["Address"] for one in server.get("/v1/service/web")]
+            self.assertEqual(wait_for("the service", addresses), [worker.ip])
+            worker_host.renumber(9)
+            wait_for("the condition", lambda: "address-gone" in problems(server), 60)
+            wait_for("the new address", lambda: addresses() == ["10.99.0.9"], 180)
+            wait_for("the end of the condition", lambda: "address-gone" not in problems(server))
+
+
+if __name__ == "__main__":
+    unittest.main()
