@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/java/java_command.h"
 
-#include <fcntl.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 
-#include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
 
@@ -22,15 +19,46 @@ bool any_starts_with(const std::vector<std::string>& options,
     });
 }
 
-// Whether the user has chosen a heap, in one of the places that a JVM reads options from. (A file of options,
-// "@...", is believed to.)
-bool chooses_heap(const sdk::TaskConfig& task, const std::vector<std::string>& options) {
-    std::vector<std::string> all = options;
+std::vector<std::string> all_jvm_options(const sdk::TaskConfig& task, const JavaTaskConfig& config) {
+    std::vector<std::string> all = config.jvm_options;
     for (const char* name : {"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"})
         if (auto found = task.env.find(name); found != task.env.end())
-            for (const std::string& option : split(found->second, ' ')) all.push_back(option);
+            for (const std::string& option : split(found->second, ' ')) all.emplace_back(trim(option));
+    return all;
+}
+
+// Returns true if the user has set a maximum heap size. A file of options is assumed to set one.
+bool chooses_heap(const std::vector<std::string>& options) {
     return any_starts_with(
-        all, {"-Xmx", "-XX:MaxHeapSize=", "-XX:MaxRAM", "-XX:Flags=", "-XX:VMOptionsFile=", "@"});
+        options, {"-Xmx", "-XX:MaxHeapSize=", "-XX:MaxRAM", "-XX:Flags=", "-XX:VMOptionsFile=", "@"});
+}
+
+// Parses a decimal size such as "512m" or "2G", and rounds it up.
+std::optional<int64_t> jvm_size_mb(std::string_view size) {
+    constexpr uint64_t kMb = 1 << 20, kBytesMax = uint64_t{1} << 62;
+    if (size.empty()) return std::nullopt;
+    const size_t unit = std::string_view("kKmMgGtT").find(size.back());
+    size_t shift = 0;
+    if (unit != std::string_view::npos) {
+        shift = 10 * (unit / 2 + 1);
+        size.remove_suffix(1);
+    }
+    const auto number = parse_uint(size);
+    if (!number || *number > kBytesMax >> shift) return std::nullopt;
+    return static_cast<int64_t>(((*number << shift) + kMb - 1) / kMb);
+}
+
+// Returns the largest initial or minimum heap size, 0 if none is set, or nullopt if one cannot be parsed.
+std::optional<int64_t> initial_heap_mb(const std::vector<std::string>& options) {
+    int64_t largest = 0;
+    for (const std::string_view option : options)
+        for (const std::string_view prefix : {"-Xms", "-XX:InitialHeapSize=", "-XX:MinHeapSize="}) {
+            if (!option.starts_with(prefix)) continue;
+            const auto size = jvm_size_mb(option.substr(prefix.size()));
+            if (!size) return std::nullopt;
+            largest = std::max(largest, *size);
+        }
+    return largest;
 }
 
 std::string absolute(const std::string& path, const std::string& work_dir) {
@@ -43,12 +71,6 @@ Status check_jar(const std::string& jar, const std::string& work_dir, const std:
     if (!file) return make_error(Code::NotFound, "jar_path: \"{}\" does not exist", path);
     if (!S_ISREG(file->mode))
         return make_error(Code::InvalidArgument, "jar_path: \"{}\" is not a regular file", path);
-    const auto fd = file->open(O_RDONLY);
-    if (!fd) return {};  // the task's user may still be able to read it
-    char magic[4] = {};
-    if (::read(fd->get(), magic, sizeof magic) != sizeof magic || std::string_view(magic, 2) != "PK")
-        return make_error(Code::InvalidArgument, "jar_path: \"{}\" is not a JAR file (not a zip archive)",
-                          path);
     return {};
 }
 
@@ -83,8 +105,10 @@ Result<std::vector<std::string>> java_arguments(const sdk::TaskConfig& task, con
                                                 const std::vector<ViewEntry>& view) {
     std::vector<std::string> out;
     const int64_t memory_mb = std::max(task.resources.memory_mb, task.resources.memory_max_mb);
-    if (memory_mb > 0 && !chooses_heap(task, config.jvm_options))
-        out.push_back(fmt::format("-Xmx{}m", java_heap_mb(memory_mb)));
+    const auto options = all_jvm_options(task, config);
+    // The JVM refuses a maximum below its initial heap.
+    if (const auto initial_mb = initial_heap_mb(options); memory_mb > 0 && initial_mb && !chooses_heap(options))
+        out.push_back(fmt::format("-Xmx{}m", std::max(java_heap_mb(memory_mb), *initial_mb)));
     out.insert(out.end(), config.jvm_options.begin(), config.jvm_options.end());
     if (!config.class_path.empty()) out.insert(out.end(), {"-cp", config.class_path});
     if (!config.jar_path.empty()) {

@@ -18,7 +18,7 @@ class JavaCommand : public ::testing::Test {
         dir_ = name;
         ASSERT_TRUE(make_dirs(dir_ + "/classes/com/example"));
         ASSERT_TRUE(write_file(dir_ + "/app.jar", "PK\3\4"));
-        ASSERT_TRUE(write_file(dir_ + "/text.jar", "text"));
+        ASSERT_TRUE(write_file(dir_ + "/launcher.jar", "#!/bin/sh\nexit 1\nPK\3\4"));
         ASSERT_TRUE(write_file(dir_ + "/classes/com/example/Main.class", "x"));
         config_.jar_path = "local/app.jar";
         task_.resources.memory_mb = 1024;
@@ -61,6 +61,29 @@ TEST_F(JavaCommand, LeavesTheHeapToWhoChoseOne) {
     EXPECT_EQ(command(), "-Xmx1536m -jar local/app.jar");
 }
 
+TEST_F(JavaCommand, NeverSetsAMaximumBelowTheInitialHeap) {
+    task_.resources.memory_mb = 700;
+    const std::map<std::string, std::string> expected = {{"-Xms64m", "-Xmx444m "},
+                                                         {"-Xms512m", "-Xmx512m "},
+                                                         {"-Xms524289K", "-Xmx513m "},
+                                                         {"-XX:InitialHeapSize=1G", "-Xmx1024m "},
+                                                         {"-XX:MinHeapSize=536870912", "-Xmx512m "},
+                                                         {"-Xms0x20000000", ""},
+                                                         {"-Xms99999999999t", ""}};
+    for (const auto& [option, maximum] : expected) {
+        config_.jvm_options = {option};
+        EXPECT_EQ(command(), fmt::format("{}{} -jar local/app.jar", maximum, option));
+    }
+    config_.jvm_options = {};
+    task_.env["JDK_JAVA_OPTIONS"] = "-Dx=y -Xms600m\n";
+    EXPECT_EQ(command(), "-Xmx600m -jar local/app.jar");
+}
+
+TEST_F(JavaCommand, LeavesTheJarsFormatToTheJvm) {
+    config_.jar_path = "local/launcher.jar";
+    EXPECT_EQ(command(), "-Xmx768m -jar local/launcher.jar");
+}
+
 TEST_F(JavaCommand, DerivesTheHeapFromTheMemory) {
     EXPECT_EQ(java_heap_mb(64), 32);
     EXPECT_EQ(java_heap_mb(512), 256);
@@ -74,8 +97,6 @@ TEST_F(JavaCommand, RefusesNamingTheField) {
     EXPECT_EQ(command(), "jar_path: \"/local/none.jar\" does not exist");
     config_.jar_path = "/home/app.jar";  // not in the task's view
     EXPECT_EQ(command(), "jar_path: \"/home/app.jar\" does not exist");
-    config_.jar_path = "local/text.jar";
-    EXPECT_EQ(command(), "jar_path: \"/local/text.jar\" is not a JAR file (not a zip archive)");
     config_.jar_path = "local/classes";
     EXPECT_EQ(command(), "jar_path: \"/local/classes\" is not a regular file");
     config_.class_name = "Main";

@@ -204,7 +204,6 @@ TEST_P(JavaTest, OutlivesItsPluginAndStopsInOrder) {
 }
 
 TEST_P(JavaTest, RefusesWhatCannotStartAndLeavesNothing) {
-    ASSERT_OK(write_file(alloc_ + "/web/local/text.jar", "text"));
     struct Case {
         Value::Map config;
         std::string message;
@@ -212,8 +211,6 @@ TEST_P(JavaTest, RefusesWhatCannotStartAndLeavesNothing) {
     for (const Case& wrong : std::vector<Case>{
              {{}, "jar_path, class: expected one of the two, found neither"},
              {{{"jar_path", "local/none.jar"}}, "jar_path: \"/local/none.jar\" does not exist"},
-             {{{"jar_path", "local/text.jar"}},
-              "jar_path: \"/local/text.jar\" is not a JAR file (not a zip archive)"},
              {{{"class", "Gone"}, {"class_path", "local/classes"}},
               "class: \"Gone\": no Gone.class in /local/classes"},
              {{{"jar_path", "local/app.jar"}, {"pid_mode", "x"}},
