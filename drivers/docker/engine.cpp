@@ -3,8 +3,11 @@
 
 #include <sys/socket.h>
 
+#include <algorithm>
+
 #include "base/clock.h"
 #include "base/disk_usage.h"
+#include "base/files.h"
 #include "base/json.h"
 #include "base/strings.h"
 #include "http/connection.h"
@@ -64,6 +67,30 @@ std::vector<std::string> volumes_of(const json& container) {
         for (const json& mount : *mounts)
             if (text_at(mount, "Type") == "volume") out.push_back(text_at(mount, "Name"));
     return out;
+}
+
+// Returns the upper directory of the overlay that is a process's root, or an empty string.
+std::string mounted_upper_dir(int64_t pid) {
+    constexpr std::string_view kOption = ",upperdir=";
+    const auto table = read_file(fmt::format("/proc/{}/mountinfo", pid), kAnswerMax);
+    for (const std::string& line : split(table.value_or(""), '\n')) {
+        const auto fields = split(line, ' ');  // the fifth is the mount point, and the last has the options
+        if (fields.size() < 5 || fields[4] != "/") continue;
+        const size_t at = fields.back().find(kOption);
+        if (at == std::string::npos) break;
+        std::string path = fields.back().substr(at + kOption.size());
+        path.resize(std::min(path.find(','), path.size()));
+        return replace_all(path, "\\040", " ");
+    }
+    return "";
+}
+
+// With the containerd image store, the daemon does not report the writable layer.
+std::string upper_dir_of(const json& container) {
+    if (const json* driver = member_at(container, "GraphDriver"))
+        if (auto reported = text_at(*driver, "Data", "UpperDir"); !reported.empty()) return reported;
+    const json* state = member_at(container, "State");
+    return state ? mounted_upper_dir(int_at(*state, "Pid")) : "";
 }
 
 // A port of "1.41": 41; -1 for anything else.
@@ -302,9 +329,7 @@ Result<FileUsage> Engine::disk_usage(const std::string& id) {
                call({.url = "/containers/" + http::escape_segment(id) + "/json?size=1"}, kSlowCallNs));
     DROVER_TRY(const json answer, parse(body));
     FileUsage used{.bytes = static_cast<uint64_t>(std::max<int64_t>(int_at(answer, "SizeRw"), 0))};
-    if (const json* driver = member_at(answer, "GraphDriver"))
-        if (const json* layer = member_at(*driver, "Data"))
-            used.inodes = tree_usage(text_at(*layer, "UpperDir")).inodes;
+    if (const auto layer = upper_dir_of(answer); layer.starts_with('/')) used.inodes = tree_usage(layer).inodes;
     if (const auto log = text_at(answer, "LogPath"); log.starts_with('/'))
         used = used + tree_usage(log.substr(0, log.rfind('/')));
     if (const json* mounts = member_at(answer, "Mounts"))

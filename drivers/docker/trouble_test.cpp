@@ -2,9 +2,11 @@
 // What a real daemon does too rarely to wait for: answers that come late or say no, from one that is made up, and a
 // disk that is full.
 #include <gtest/gtest.h>
+#include <sched.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <unistd.h>
 
 #include <atomic>
 #include <future>
@@ -144,6 +146,34 @@ TEST_F(TroubleTest, ABusyContainerHoldsUpItsTaskOnlyWhileItRuns) {
     removed = driver.destroy_task("alloc/web/1", sdk::Force::Yes);
     EXPECT_TRUE(removed) << removed.error().message();
     EXPECT_EQ(asked, 2);
+}
+
+TEST_F(TroubleTest, CountsTheFilesOfALayerThatTheDaemonDoesNotReport) {
+    for (const char* name : {"/lower", "/the layer/a/b/c", "/work", "/root"}) ASSERT_TRUE(make_dirs(dir_ + name));
+    FakeDaemon daemon(dir_ + "/sock", [](const std::string& line) -> FakeDaemon::Answer {
+        const std::string pid = split(line, '/').at(2);  // used as the container's ID
+        return {200, R"({"GraphDriver":{"Data":null},"State":{"Pid":)" + pid + "}}"};
+    });
+    // This thread takes the place of the container's process.
+    std::promise<pid_t> entered;
+    std::promise<void> measured;
+    std::thread container([&] {
+        const std::string root = dir_ + "/root";
+        const auto options = fmt::format("lowerdir={0}/lower,upperdir={0}/the layer,workdir={0}/work", dir_);
+        const bool ready = ::unshare(CLONE_NEWNS) == 0 &&
+                           ::mount("", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+                           ::mount("overlay", root.c_str(), "overlay", 0, options.c_str()) == 0 &&
+                           ::chroot(root.c_str()) == 0;
+        entered.set_value(ready ? ::gettid() : 0);
+        measured.get_future().wait();
+    });
+    const pid_t pid = entered.get_future().get();
+    const auto used = Engine(dir_ + "/sock").disk_usage(std::to_string(pid));
+    measured.set_value();
+    container.join();
+    if (pid == 0) GTEST_SKIP() << "cannot mount an overlay";
+    ASSERT_TRUE(used) << used.error().message();
+    EXPECT_GE(used->inodes, 3u);
 }
 
 TEST_F(TroubleTest, AFullDiskIsAnErrorForALogNotTheProcesssEnd) {
