@@ -63,6 +63,7 @@ drover_test(NAME drivers LIBS drover_drivers_bundle
     java/java_command_test.cpp
     bundle/bundle_test.cpp
     bundle/id_map_test.cpp
+    bundle/runtime_test.cpp
     bundle/task_bundle_test.cpp
     bundle/task_files_test.cpp
     qemu/qemu_command.cpp

@@ -373,6 +373,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(std::string runtime_path, runtime());
     const std::string dir = bundle_dir(task.id);
     DROVER_TRY(const std::string files, make_writable_dir(dir, task));
+    DROVER_CHECK(record_runtime(runtime_path, dir));
     DROVER_TRY(HostView host, task_root(task, isolation, plugin));
     DROVER_TRY(const auto hidden, hidden_paths(task));
     if (isolation.image_dir.empty()) DROVER_CHECK(add_task_files(task.task_dir(), hidden, host));

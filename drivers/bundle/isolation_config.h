@@ -13,8 +13,8 @@ struct AllowedModes {
 };
 
 struct IsolationPluginConfig {
-    std::string runtime = "runc";  // or crun: a name to look for, or an absolute path
-    std::string state_dir;         // under a host that does not set DROVER_TASK_STATE_DIR
+    std::string runtime;    // see find_runtime()
+    std::string state_dir;  // under a host that does not set DROVER_TASK_STATE_DIR
     std::string default_pid_mode = "private";
     std::string default_ipc_mode = "private";
     std::optional<AllowedModes> allowed_modes;

@@ -17,6 +17,9 @@
 namespace drover::drivers::oci {
 namespace {
 
+// A bundle without this file, including those of older versions, was started by runc.
+constexpr char kCrunMarker[] = "started-by-crun";
+
 // The task's id in the letters a runtime takes; unique because each task has a runtime root of its own.
 std::string container_id(const std::string& task_id) {
     std::string id = task_id;
@@ -89,10 +92,33 @@ Result<std::string> find_exec_command(const std::string& command, const std::str
 
 }  // namespace
 
-Result<std::string> find_runtime(const std::string& name) {
-    if (!name.empty() && name[0] == '/') return name;
-    if (auto found = find_program(name, kDefaultPath)) return *found;
-    return make_error(Code::NotFound, "{} is not installed (looked in {})", name, kDefaultPath);
+Result<std::string> find_runtime(const std::string& setting, const std::string& folders) {
+    if (setting.starts_with('/')) {
+        if (::access(setting.c_str(), X_OK) != 0) return Error::from_errno(setting);  // trusted path: configured
+        return setting;
+    }
+    if (!setting.empty()) {
+        if (auto found = find_program(setting, folders)) return *found;
+        return make_error(Code::NotFound, "{} is not installed (looked in {})", setting, folders);
+    }
+    for (const char* name : {"runc", "crun"})
+        if (auto found = find_program(name, folders)) return *found;
+    return make_error(Code::NotFound,
+                      "neither runc nor crun is installed (looked in {}); install one, or set the plugin's "
+                      "`runtime` to its path",
+                      folders);
+}
+
+Status record_runtime(const std::string& runtime_path, const std::string& dir) {
+    if (!runtime_path.ends_with("/crun")) return {};
+    return write_file(join_path(dir, kCrunMarker), "");  // trusted path: driver state
+}
+
+Result<std::string> find_bundle_runtime(const std::string& setting, const std::string& dir,
+                                        const std::string& folders) {
+    if (!setting.empty()) return find_runtime(setting, folders);
+    // trusted path: driver state
+    return find_runtime(path_exists(join_path(dir, kCrunMarker)) ? "crun" : "runc", folders);
 }
 
 std::string runc_version(std::string_view version_output) {
@@ -180,7 +206,7 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
     const std::vector<ViewEntry> view{{"/", fmt::format("/proc/{}/root", task.pid())}};
     const std::string& name = request.command.front();
     DROVER_TRY(auto command, find_exec_command(name, cwd, path, view, lookup));
-    DROVER_TRY(std::string runtime_path, find_runtime(runtime));
+    DROVER_TRY(std::string runtime_path, find_bundle_runtime(runtime, dir));
     sdk::ExecProgram program;
     program.command = runtime_path;
     program.network_namespace = fmt::format("/proc/{}/ns/net", task.pid());
@@ -206,10 +232,15 @@ Status delete_container(const std::string& runtime, const std::string& dir, cons
     // trusted path: driver state
     const bool needs_delete = !group || group->exists() || path_exists(join_path(dir, kPoststopMarker));
     if (needs_delete && path_exists(join_path(dir, "state"))) {  // trusted path: driver state
-        DROVER_TRY(std::string runtime_path, find_runtime(runtime));
+        const auto runtime_path = find_bundle_runtime(runtime, dir);
+        if (!runtime_path) {
+            log::warn("runtime", "removing a container without its runtime",
+                      {{"task", task_id}, {"error", runtime_path.error().message()}});
+            return group ? remove_container_group(group_path) : Status();
+        }
         // Takes the container's process, its cgroups in every hierarchy and its state. "Does not exist" is
         // fine too.
-        DROVER_TRY(auto deleted, run_command({runtime_path, "--root", join_path(dir, "state"), "delete",
+        DROVER_TRY(auto deleted, run_command({*runtime_path, "--root", join_path(dir, "state"), "delete",
                                               "--force", container_id(task_id)},
                                              {.timeout_ns = kRuntimeNs}));
         if (deleted.exit_code != 0)
@@ -217,6 +248,13 @@ Status delete_container(const std::string& runtime, const std::string& dir, cons
                       {{"task", task_id}, {"output", trim(deleted.both())}});
     }
     return {};
+}
+
+Status remove_container_group(const std::string& group_path) {
+    DROVER_TRY(auto group, cgroup::Cgroup::open(group_path));
+    if (!group.exists()) return {};
+    static_cast<void>(group.kill_tree(kExecEndsNs));  // remove() reports survivors
+    return group.remove(kExecEndsNs);
 }
 
 Status remove_bundle(const std::string& dir) {

@@ -8,7 +8,7 @@ namespace drover::drivers::oci {
 
 struct OciPluginConfig {
     DockerPluginConfig docker;
-    std::string runtime = "runc";
+    std::string runtime;    // see find_runtime()
     std::string data_root;  // holds images and writable layers; empty: the state directory does
     std::string bridge_name = net::kTaskBridgeName;
     std::string bridge_subnet = net::kTaskBridgeSubnet;

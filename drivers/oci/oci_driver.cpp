@@ -69,7 +69,6 @@ sdk::Fingerprint OciDriver::fingerprint() {
     const OciPluginConfig plugin = config();
     const auto runtime = find_runtime(plugin.runtime);
     if (!runtime) return undetected(runtime.error().message());
-    if (::access(runtime->c_str(), X_OK) != 0) return undetected(Error::from_errno(*runtime).message());
     if (const auto mounted = check_data_root(); !mounted)
         return cannot_start_tasks(mounted.error().message());
     if (const auto dir = plugin.data_root.empty() ? state_dir() : plugin.data_root; is_on_overlayfs(dir))

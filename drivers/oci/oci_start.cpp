@@ -195,6 +195,7 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     record.task_dir = task.task_dir();
     record.created_unix_ns = unix_now();
     DROVER_CHECK(make_dirs(dir, 0700));
+    DROVER_CHECK(record_runtime(runtime, dir));
     DROVER_CHECK(record.write(dir));
     DROVER_TRY(const auto image, acquire_image(task, request.config));
     DROVER_CHECK(await_launch_slot(task.id));
