@@ -28,6 +28,7 @@ drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUB
     bundle/seccomp.cpp
     bundle/task_bundle.cpp
     bundle/task_files.cpp
+    bundle/trial.cpp
     bundle/user_namespace.cpp
     bundle/work_dir.cpp
 )
@@ -66,6 +67,7 @@ drover_test(NAME drivers LIBS drover_drivers_bundle
     bundle/runtime_test.cpp
     bundle/task_bundle_test.cpp
     bundle/task_files_test.cpp
+    bundle/trial_test.cpp
     qemu/qemu_command.cpp
     qemu/qemu_command_test.cpp
     qemu/qemu_image.cpp

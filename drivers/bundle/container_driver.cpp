@@ -11,7 +11,6 @@
 #include "base/clock.h"
 #include "base/disk_usage.h"
 #include "base/files.h"
-#include "base/hash.h"
 #include "base/hidden_paths.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -25,6 +24,7 @@
 #include "drivers/bundle/runtime.h"
 #include "drivers/bundle/seccomp.h"
 #include "drivers/bundle/task_files.h"
+#include "drivers/bundle/trial.h"
 #include "drivers/bundle/user_namespace.h"
 #include "drivers/bundle/work_dir.h"
 #include "drivers/common/command_path.h"
@@ -37,7 +37,6 @@
 namespace drover::drivers::oci {
 namespace {
 
-constexpr int64_t kTrialNs = kMinute;       // it may be a JVM on a machine that just booted
 constexpr char kPinnedSources[] = "image";  // in the bundle
 constexpr char kSetupLayers[] = "setup";
 
@@ -226,10 +225,9 @@ sdk::Fingerprint ContainerDriver::fingerprint() {
         return cannot_start_tasks(usable.error().message());
     std::string identity = join(*command, " ");
     for (const std::string& file : {*path, command->empty() ? *path : host_path(command->front(), view)}) {
-        struct stat info {};
-        // trusted path: configured
-        if (::stat(file.c_str(), &info) != 0) return undetected(file + ": " + std::strerror(errno));
-        identity += fmt::format(" {} {} {}", file, info.st_ino, info.st_mtime);
+        const auto version = file_identity(file);
+        if (!version) return undetected(version.error().message());
+        identity += " " + *version;
     }
     const std::string key = "driver." + name();
     std::lock_guard lock(trial_mutex_);
@@ -268,45 +266,12 @@ Result<std::map<std::string, sdk::Attribute>> ContainerDriver::read_trial(const 
     return std::map<std::string, sdk::Attribute>();
 }
 
-// The runtime stays in the foreground: when this process is killed the container ends by itself, and the next
-// trial, of the same id, clears up.
 Result<std::string> ContainerDriver::try_command(const std::vector<std::string>& command) {
-    sdk::TaskConfig task;
-    const std::string owner = state_dir();  // other agents and drivers may try theirs below the same cgroup
-    task.id = fmt::format("trial-{}-{:016x}", name(), fnv64(owner.data(), owner.size()));
-    task.name = "trial";
-    task.alloc_dir = join_path(bundle_dir(task.id), "alloc");
-    task.msgpack_driver_config = isolation_task_schema().encode(IsolationTaskConfig());
-    // On cgroup v1 the runtime makes all groups above its own in every hierarchy. So this one is at the top
-    // there: left in those that tasks' limits seldom need, the parent of their groups would cost each task a
-    // group more.
-    const std::string group_path =
-        cgroup::mounted().version == cgroup::Version::V1 ? sdk::task_dir_name(task.id) : task_cgroup(task.id);
-    const auto clean_up = [&]() -> Status {
-        DROVER_CHECK(cleanup(task.id));
-        DROVER_TRY(auto group, cgroup::Cgroup::open(group_path));
-        return group.remove(kExecEndsNs);
+    const std::string id = trial_task_id(name(), state_dir());
+    const auto write_bundle = [&](const sdk::TaskConfig& task, const std::string& group_path) {
+        return prepare(task, group_path, [&](const auto&, auto&) { return command; });
     };
-    const auto run = [&]() -> Result<std::string> {
-        DROVER_CHECK(clean_up());
-        DROVER_CHECK(make_dirs(task.shared_alloc_dir(), 0755));  // trusted path: driver state
-        for (const char* dir : {"local", "secrets", "tmp"})
-            DROVER_CHECK(make_dirs(join_path(task.task_dir(), dir), 0755));  // trusted path: driver state
-        DROVER_TRY(sdk::ProcessSpec spec,
-                   prepare(task, group_path, [&](const auto&, auto&) { return command; }));
-        DROVER_CHECK(cgroup::Cgroup::create(spec.cgroup, spec.limits));
-        std::erase(spec.args, "--detach");
-        spec.args.insert(spec.args.begin(), spec.command);
-        DROVER_TRY(auto done, run_command(spec.args, {.timeout_ns = kTrialNs, .environment = &spec.env}));
-        if (done.exit_code == 0) return done.both();
-        return explain(make_error(Code::FailedPrecondition, "{}: exited with code {}: {}", join(command, " "),
-                                  done.exit_code, trim(done.both())),
-                       task.id);
-    };
-    auto output = run();
-    if (Status cleaned = clean_up(); !cleaned)
-        log::warn(name(), "cannot clean up", {{"task", task.id}, {"error", cleaned.error().message()}});
-    return output;
+    return run_trial({id, bundle_dir(id), task_cgroup(id), command, write_bundle, [&] { return cleanup(id); }});
 }
 
 std::string ContainerDriver::bundle_dir(const std::string& task_id) const {

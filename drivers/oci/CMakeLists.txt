@@ -12,6 +12,7 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup net plugin-sdk
     oci_driver.cpp
     oci_images.cpp
     oci_start.cpp
+    oci_trial.cpp
     restricted.cpp
 )
 drover_plugin(NAME drover-driver-oci ROOM drivers SRCS main.cpp DEPS base plugin-sdk LIBS drover_drivers_oci)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/oci/oci_driver.h"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/disk_usage.h"
@@ -75,11 +74,16 @@ sdk::Fingerprint OciDriver::fingerprint() {
         return undetected(fmt::format("cannot store layers in {}, which is itself on overlayfs", dir));
     if (const auto usable = cgroup::require_resource_controllers(); !usable)
         return cannot_start_tasks(usable.error().message());
+    const auto identity = file_identity(*runtime);
+    if (!identity) return undetected(identity.error().message());
+    const auto trial = [this, path = *runtime] { return try_runtime(path); };
+    if (const Status tried = trial_.check(*identity, trial, context().fingerprint_changed); !tried)
+        return cannot_start_tasks(fmt::format("trial container with {}: {}", *runtime, tried.error().message()));
 
     sdk::Fingerprint found{{}, sdk::Health::Healthy, "Healthy", ""};
     found.attributes["driver.oci"] = {true, ""};
     found.attributes["driver.oci.runtime"] = {*runtime, ""};
-    report_unpatched_runc(name(), runtime_version(*runtime), found.attributes);
+    report_unpatched_runc(name(), runtime_version(*runtime, *identity), found.attributes);
     report_permissions(plugin.docker, {kTaskRuntimes.begin(), kTaskRuntimes.end()}, found.attributes);
     if (!plugin.docker.allow_privileged)
         found.attributes["driver.oci.min.oom_score_adj"] = {plugin.docker.oom_score_adj, ""};
@@ -92,15 +96,12 @@ sdk::Fingerprint OciDriver::fingerprint() {
     return found;
 }
 
-std::string OciDriver::runtime_version(const std::string& path) {
-    struct stat info {};
-    if (::stat(path.c_str(), &info) != 0) return "";
-    auto file = fmt::format("{} {} {}", path, info.st_ino, info.st_mtime);
-    if (const std::lock_guard lock(mutex_); file == versioned_runtime_) return runtime_version_;
+std::string OciDriver::runtime_version(const std::string& path, const std::string& identity) {
+    if (const std::lock_guard lock(mutex_); identity == versioned_runtime_) return runtime_version_;
     const auto answer = run_command({path, "--version"}, {.timeout_ns = kRuntimeNs});
     if (!answer) return "";
     const std::lock_guard lock(mutex_);
-    versioned_runtime_ = std::move(file);
+    versioned_runtime_ = identity;
     return runtime_version_ = runc_version(answer->output);
 }
 

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "drivers/bundle/bundle.h"
+#include "drivers/bundle/trial.h"
 #include "drivers/common/process_driver.h"
 #include "drivers/container/image_config.h"
 #include "drivers/images/store.h"
@@ -69,7 +70,9 @@ class OciDriver : public ProcessDriver {
                                           const sdk::ExecRequest& request) override;
 
     OciPluginConfig config() const;
-    std::string runtime_version(const std::string& path);  // of runc; runs it only after it has changed
+    // Returns runc's version. Runs it only after its file_identity() has changed.
+    std::string runtime_version(const std::string& path, const std::string& identity);
+    Status try_runtime(const std::string& runtime);
     std::string images_dir() const;
     images::Store store() const { return images::Store(images_dir()); }
     sdk::ImageSettings image_settings() const { return to_image_settings(config().docker); }
@@ -112,6 +115,8 @@ class OciDriver : public ProcessDriver {
     bool collection_requested_ = false, closing_ = false;
     std::condition_variable collector_wakeup_;
     std::thread collector_;  // started once there is something to collect
+
+    BackgroundTrial trial_;  // last, because its thread uses the other members
 };
 
 }  // namespace drover::drivers::oci

@@ -26,6 +26,29 @@ TEST_P(OciTest, RefusesDaemonOptionsAndHostAccessByName) {
     }
 }
 
+TEST_P(OciTest, IsHealthyOnlyWhileTheRuntimeStartsContainers) {
+    const std::string runtime = dir_ + "/runc", broken = dir_ + "/broken";
+    ASSERT_OK(write_file(runtime,
+                         "#!/bin/sh\n[ \"$7\" = run ] && [ -e " + broken +
+                             " ] && echo not here >&2 && exit 1\nexec runc \"$@\"\n",
+                         0700));
+    ASSERT_OK(write_file(broken, ""));
+    launch({{"runtime", runtime}});
+    const auto becomes = [&](sdk::Health health, const std::string& description) {
+        return eventually([&] {
+            const auto found = plugin_->fingerprint();
+            return found && found->health == health && found->description.find(description) != std::string::npos;
+        });
+    };
+    EXPECT_TRUE(becomes(sdk::Health::Unhealthy, "not here"));
+    ASSERT_OK(remove_tree(broken));
+    EXPECT_TRUE(becomes(sdk::Health::Healthy, ""));
+    ASSERT_EQ(::rename(runtime.c_str(), broken.c_str()), 0);
+    EXPECT_TRUE(becomes(sdk::Health::Undetected, runtime));
+    ASSERT_EQ(::rename(broken.c_str(), runtime.c_str()), 0);
+    EXPECT_TRUE(becomes(sdk::Health::Healthy, ""));
+}
+
 TEST_P(OciTest, ANewAttemptReplacesOneThatTheAgentForgot) {
     const auto first = shell("exec sleep 3600");
     ASSERT_OK(plugin_->start_task(first));
