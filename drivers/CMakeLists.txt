@@ -16,6 +16,7 @@ drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
 drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_common
   SRCS
     bundle/account_files.cpp
+    bundle/apparmor.cpp
     bundle/bundle.cpp
     bundle/bundle_files.cpp
     bundle/capabilities.cpp

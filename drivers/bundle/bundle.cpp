@@ -220,6 +220,7 @@ std::string config_json(const Bundle& bundle) {
                    {"mounts", all_mounts(bundle)},
                    {"linux", linux_part(bundle)}};
     if (!bundle.hostname.empty()) config["hostname"] = bundle.hostname;
+    if (!bundle.apparmor_profile.empty()) config["process"]["apparmorProfile"] = bundle.apparmor_profile;
     for (const cdi::Hook& hook : bundle.hooks) {
         json entry = {{"path", hook.path}, {"args", hook.args}, {"env", hook.env}};
         if (hook.timeout_s) entry["timeout"] = *hook.timeout_s;

@@ -109,6 +109,7 @@ struct Bundle {
     std::vector<Rlimit> rlimits;
     bool no_new_privileges = false;
     std::string seccomp;          // OCI's linux.seccomp as JSON text; empty: unconfined
+    std::string apparmor_profile;  // must be loaded; empty: none
     std::optional<IdMap> id_map;  // a user namespace; needs private_pid and private_ipc
     std::string cgroup;           // "drover/x/container"; empty: the runtime's default
     // The task's memory, CPU and process limits, for the container's own cgroup, which programs can read.

@@ -57,6 +57,13 @@ TEST(OciBundle, DescribesTheContainer) {
     EXPECT_FALSE(config.contains("hostname"));
 }
 
+TEST(OciBundle, NamesAnAppArmorProfileOnlyIfItHasOne) {
+    Bundle b = bundle();
+    EXPECT_FALSE(json::parse(config_json(b))["process"].contains("apparmorProfile"));
+    b.apparmor_profile = "name";
+    EXPECT_EQ(json::parse(config_json(b))["process"]["apparmorProfile"], "name");
+}
+
 TEST(OciBundle, NamespacesFollowTheModes) {
     auto types = [](const Bundle& b) {
         std::vector<std::string> out;

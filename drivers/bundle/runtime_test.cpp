@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The choice between runc and crun.
+// The choice between runc and crun, and the AppArmor profile that they apply.
 #include "drivers/bundle/runtime.h"
 
 #include <gtest/gtest.h>
@@ -7,6 +7,7 @@
 #include <cstdlib>
 
 #include "base/files.h"
+#include "drivers/bundle/apparmor.h"
 #include "drivers/bundle/bundle_files.h"
 
 namespace drover::drivers::oci {
@@ -17,9 +18,9 @@ class ContainerRuntime : public ::testing::Test {
     void SetUp() override { ASSERT_NE(::mkdtemp(dir_.data()), nullptr); }
     void TearDown() override { EXPECT_TRUE(remove_tree(dir_)); }
 
-    std::string install(const std::string& name) const {
+    std::string install(const std::string& name, const std::string& script = "") const {
         std::string path = join_path(dir_, name);
-        EXPECT_TRUE(write_file(path, "#!/bin/sh\n", 0700));
+        EXPECT_TRUE(write_file(path, "#!/bin/sh\n" + script, 0700));
         return path;
     }
 
@@ -52,6 +53,19 @@ TEST_F(ContainerRuntime, IsNotNeededToRemoveAContainer) {
     ASSERT_TRUE(write_file(join_path(dir_, kPoststopMarker), ""));
     const Status deleted = delete_container(dir_ + "/runc", dir_, "a/web/1", "drover-test-absent/web");
     EXPECT_TRUE(deleted) << deleted.error().message();
+}
+
+TEST_F(ContainerRuntime, GetsAnAppArmorProfileOnlyIfItIsLoaded) {
+    const std::string list = dir_ + "/profiles";
+    install("apparmor_parser", fmt::format("cat >{}/text", dir_));
+    EXPECT_FALSE(load_apparmor_profile(list, dir_)) << "AppArmor is off";
+    ASSERT_TRUE(write_file(list, "not-drover-default (enforce)\n"));
+    EXPECT_TRUE(load_apparmor_profile(list, dir_));
+    EXPECT_TRUE(read_file(dir_ + "/text").value_or("").starts_with("profile drover-default "));
+    install("apparmor_parser", "exit 1");
+    EXPECT_FALSE(load_apparmor_profile(list, dir_));
+    ASSERT_TRUE(write_file(list, "drover-default (complain)\n"));
+    EXPECT_TRUE(load_apparmor_profile(list, dir_));
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 
 #include "base/files.h"
 #include "base/hash.h"
+#include "drivers/bundle/apparmor.h"
 #include "drivers/bundle/seccomp.h"
 #include "drivers/bundle/task_bundle.h"
 #include "drivers/common/limits.h"
@@ -111,11 +112,13 @@ Status set_isolation(const ContainerRequest& request, Bundle& bundle) {
     bundle.ambient_capabilities = false;
     if (!bundle.privileged) {
         bundle.seccomp = default_seccomp_profile(bundle.capabilities);
+        bundle.apparmor_profile = kAppArmorProfile;  // dropped later if the host cannot apply it
         bundle.masked_paths = {"/sys/devices/virtual/powercap"};  // a side channel that root can read
     }
     for (const std::string& option : request.config.security_opt) {
         if (option.starts_with("no-new-privileges")) bundle.no_new_privileges = true;
         if (matches_any({"seccomp[=:]unconfined"}, option)) bundle.seccomp.clear();
+        if (matches_any({"apparmor[=:]unconfined"}, option)) bundle.apparmor_profile.clear();
     }
     DROVER_CHECK(set_namespaces(request, bundle));
     DROVER_CHECK(set_rlimits(request, bundle));

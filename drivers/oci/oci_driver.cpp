@@ -144,6 +144,7 @@ Result<sdk::ExecProgram> OciDriver::exec_program(const sdk::ProcessTask& task,
                                           CommandLookup::PathFirst));
     // The runtime joins the network in the bundle, unless the container has a user namespace.
     if (!path_exists(userns_run_dir(bundle_dir(task.id())))) program.network_namespace.clear();
+    ensure_apparmor_profile();  // the runtime applies the container's profile again
     DROVER_TRY(const std::string shim, shim_path());
     if (denies_setuid(bundle_dir(task.id()))) deny_newer_calls(shim, program);
     return program;

@@ -73,6 +73,8 @@ class OciDriver : public ProcessDriver {
     // Returns runc's version. Runs it only after its file_identity() has changed.
     std::string runtime_version(const std::string& path, const std::string& identity);
     Status try_runtime(const std::string& runtime);
+    // Returns true if containers can use the profile. Loads it again if an operator has unloaded it.
+    bool ensure_apparmor_profile() const;
     std::string images_dir() const;
     images::Store store() const { return images::Store(images_dir()); }
     sdk::ImageSettings image_settings() const { return to_image_settings(config().docker); }
@@ -104,6 +106,7 @@ class OciDriver : public ProcessDriver {
 
     std::atomic<int64_t> cores_ = 1;
     std::atomic<uint64_t> pulls_ = 0, pull_failures_ = 0;
+    std::atomic<bool> apparmor_works_ = false;  // the last trial container ran under the profile
 
     mutable std::mutex mutex_;  // guards the members below
     OciPluginConfig config_ = *decode_plugin_config("");

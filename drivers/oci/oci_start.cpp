@@ -264,6 +264,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
     }
     DROVER_CHECK(apply_cdi_edits(edits, HostView(), bundle));
     open_given_devices(task, bundle);
+    if (!ensure_apparmor_profile()) bundle.apparmor_profile.clear();
     if (restricted) return write_userns_config(task, ids, dir, bundle);
     DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
     return write_config(dir, secret, bundle);
