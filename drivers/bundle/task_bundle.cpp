@@ -26,6 +26,7 @@ namespace {
 constexpr uint32_t kNobody = 65'534;  // by number: not every image or machine has the name
 // Less than any program is content with.
 constexpr int64_t kMemoryMbMin = 6;
+constexpr char kSssdNssSocket[] = "/var/lib/sss/pipes/nss";
 
 // A task that sees the machine's processes can become the user of any of them, and has its files then: the operator's
 // decision.
@@ -147,6 +148,18 @@ std::map<std::string, std::string> default_paths_for(const sdk::TaskConfig& task
     return paths;
 }
 
+// Lets a person whom an operator has mapped look up teammates. Only SSSD's NSS socket is suitable: its
+// directory also has the one for PAM, nscd would override the task's own /etc/hosts and resolv.conf, and
+// systemd's userdb directory includes machined's socket.
+bool may_reach_sssd(const sdk::TaskConfig& task, const IsolationTaskConfig& config,
+                    const IsolationPluginConfig& plugin) {
+    if (task.isolation == Isolation::Restricted) return false;
+    if (!task.account || !task.account->mapped || task.account->uid == 0) return false;
+    // The mount point puts a /var into the root. A task with a writable root could no longer create its own,
+    // and in a user namespace no volume could be mounted below it.
+    return config.readonly_rootfs == true && plugin.userns_host_ids.empty();
+}
+
 }  // namespace
 
 Result<Device> device_node(const sdk::DeviceNode& node) {
@@ -177,8 +190,12 @@ void open_given_devices(const sdk::TaskConfig& task, Bundle& bundle) {
 
 Result<HostView> task_root(const sdk::TaskConfig& task, const IsolationTaskConfig& config,
                            const IsolationPluginConfig& plugin) {
-    if (config.image_dir.empty())
-        return host_view(plugin.chroot_env.empty() ? default_paths_for(task) : plugin.chroot_env);
+    if (config.image_dir.empty()) {
+        if (!plugin.chroot_env.empty()) return host_view(plugin.chroot_env);
+        auto paths = default_paths_for(task);
+        if (may_reach_sssd(task, config, plugin)) paths.emplace(kSssdNssSocket, kSssdNssSocket);
+        return host_view(paths);
+    }
     const std::string wanted =
         config.image_dir[0] == '/' ? config.image_dir : join_path(task.task_dir(), config.image_dir);
     auto path = real_path(wanted);

@@ -2,8 +2,13 @@
 #include "drivers/bundle/task_bundle.h"
 
 #include <gtest/gtest.h>
+#include <sched.h>
 #include <stdlib.h>
+#include <sys/mount.h>
 #include <unistd.h>
+
+#include <algorithm>
+#include <thread>
 
 #include "base/files.h"
 #include "drivers/bundle/cdi_edits.h"
@@ -48,6 +53,35 @@ TEST(TaskBundle, ShowsTheMachineReadOnlyAndTheTasksOwnDirectories) {
     EXPECT_EQ(bundle->env[0], "A=1");
     EXPECT_TRUE(bundle->env[1].starts_with("PATH="));
     EXPECT_FALSE(bundle->capabilities.empty());
+}
+
+TEST(TaskBundle, OnlyMappedUsersBelowRestrictedReachSssd) {
+    bool has_own_mounts = false;
+    std::thread([&] {
+        has_own_mounts = ::unshare(CLONE_NEWNS) == 0 &&
+                         ::mount("", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+                         ::mount("none", "/var/lib", "tmpfs", 0, nullptr) == 0;
+        if (!has_own_mounts) return;
+        const std::string socket = "/var/lib/sss/pipes/nss";
+        ASSERT_TRUE(make_dirs("/var/lib/sss/pipes"));
+        ASSERT_TRUE(write_file(socket, ""));
+        const auto reaches = [&](Isolation level, const sdk::UserAccount& account, bool read_only = true) {
+            sdk::TaskConfig t = task();
+            t.isolation = level;
+            t.account = account;
+            IsolationTaskConfig config;
+            config.readonly_rootfs = read_only;
+            const HostView root = task_root(t, config, {}).value();
+            return std::ranges::count(root.entries, socket, &HostView::Entry::source) > 0;
+        };
+        const sdk::UserAccount alice{.uid = 1000, .gid = 1000, .mapped = true};
+        EXPECT_TRUE(reaches(Isolation::Baseline, alice));
+        EXPECT_FALSE(reaches(Isolation::Baseline, alice, false));
+        EXPECT_FALSE(reaches(Isolation::Restricted, alice));
+        EXPECT_FALSE(reaches(Isolation::Baseline, {.uid = 1000, .gid = 1000}));
+        EXPECT_FALSE(reaches(Isolation::Privileged, {.uid = 0, .gid = 0, .mapped = true}));
+    }).join();
+    if (!has_own_mounts) GTEST_SKIP() << "cannot create a mount namespace";
 }
 
 TEST(TaskBundle, MountsNoLinkThatATaskPutInPlaceOfTheLogs) {
