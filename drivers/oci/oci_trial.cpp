@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests the OCI runtime. The trial container runs the host's `true`, so that it needs no image.
+#include "base/files.h"
 #include "base/log.h"
 #include "drivers/bundle/apparmor.h"
 #include "drivers/bundle/bundle_files.h"
@@ -13,6 +14,7 @@ Status OciDriver::try_runtime(const std::string& runtime) {
     const HostView host = host_view(default_host_paths());
     const auto program = find_command("true", "/", "/", kDefaultPath, view_of(host));
     if (!program) return {};  // tasks do not need it
+    DROVER_CHECK(make_dirs(state_dir(), 0700));  // the trial would create it open to all users
     std::string profile = load_apparmor_profile() ? kAppArmorProfile : "";
     ContainerTrial trial;
     trial.task_id = trial_task_id(name(), state_dir());
