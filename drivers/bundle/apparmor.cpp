@@ -18,7 +18,8 @@ Status run_apparmor_parser(const std::string& folders) {
     // The rule `file` makes programs inherit the profile. Complain mode allows operations that have no rule.
     const std::string profile = fmt::format(
         "profile {} flags=(complain,attach_disconnected,mediate_deleted) {{\n"
-        "  capability, change_profile, dbus, file, mount, network, pivot_root, ptrace, signal, umount, unix,\n"
+        "  capability, change_profile, dbus, file, mount, network, pivot_root, ptrace, signal, umount, "
+        "unix,\n"
         "}}\n",
         kAppArmorProfile);
     DROVER_TRY(const auto done, run_command({*parser, "--replace", "--skip-cache"},

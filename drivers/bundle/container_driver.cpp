@@ -271,7 +271,8 @@ Result<std::string> ContainerDriver::try_command(const std::vector<std::string>&
     const auto write_bundle = [&](const sdk::TaskConfig& task, const std::string& group_path) {
         return prepare(task, group_path, [&](const auto&, auto&) { return command; });
     };
-    return run_trial({id, bundle_dir(id), task_cgroup(id), command, write_bundle, [&] { return cleanup(id); }});
+    return run_trial(
+        {id, bundle_dir(id), task_cgroup(id), command, write_bundle, [&] { return cleanup(id); }});
 }
 
 std::string ContainerDriver::bundle_dir(const std::string& task_id) const {

@@ -94,7 +94,8 @@ Result<std::string> find_exec_command(const std::string& command, const std::str
 
 Result<std::string> find_runtime(const std::string& setting, const std::string& folders) {
     if (setting.starts_with('/')) {
-        if (::access(setting.c_str(), X_OK) != 0) return Error::from_errno(setting);  // trusted path: configured
+        // trusted path: configured
+        if (::access(setting.c_str(), X_OK) != 0) return Error::from_errno(setting);
         return setting;
     }
     if (!setting.empty()) {

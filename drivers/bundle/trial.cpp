@@ -60,7 +60,8 @@ Result<std::string> run_trial(const ContainerTrial& trial) {
     DROVER_CHECK(remove_trial(trial, group_path));
     auto output = run_in_foreground(trial, group_path);
     if (const Status removed = remove_trial(trial, group_path); !removed)
-        log::warn("runtime", "cannot clean up", {{"task", trial.task_id}, {"error", removed.error().message()}});
+        log::warn("runtime", "cannot clean up",
+                  {{"task", trial.task_id}, {"error", removed.error().message()}});
     return output;
 }
 

@@ -329,7 +329,8 @@ Result<FileUsage> Engine::disk_usage(const std::string& id) {
                call({.url = "/containers/" + http::escape_segment(id) + "/json?size=1"}, kSlowCallNs));
     DROVER_TRY(const json answer, parse(body));
     FileUsage used{.bytes = static_cast<uint64_t>(std::max<int64_t>(int_at(answer, "SizeRw"), 0))};
-    if (const auto layer = upper_dir_of(answer); layer.starts_with('/')) used.inodes = tree_usage(layer).inodes;
+    if (const auto layer = upper_dir_of(answer); layer.starts_with('/'))
+        used.inodes = tree_usage(layer).inodes;
     if (const auto log = text_at(answer, "LogPath"); log.starts_with('/'))
         used = used + tree_usage(log.substr(0, log.rfind('/')));
     if (const json* mounts = member_at(answer, "Mounts"))

@@ -149,7 +149,8 @@ TEST_F(TroubleTest, ABusyContainerHoldsUpItsTaskOnlyWhileItRuns) {
 }
 
 TEST_F(TroubleTest, CountsTheFilesOfALayerThatTheDaemonDoesNotReport) {
-    for (const char* name : {"/lower", "/the layer/a/b/c", "/work", "/root"}) ASSERT_TRUE(make_dirs(dir_ + name));
+    for (const char* name : {"/lower", "/the layer/a/b/c", "/work", "/root"})
+        ASSERT_TRUE(make_dirs(dir_ + name));
     FakeDaemon daemon(dir_ + "/sock", [](const std::string& line) -> FakeDaemon::Answer {
         const std::string pid = split(line, '/').at(2);  // used as the container's ID
         return {200, R"({"GraphDriver":{"Data":null},"State":{"Pid":)" + pid + "}}"};

@@ -107,7 +107,8 @@ Result<std::vector<std::string>> java_arguments(const sdk::TaskConfig& task, con
     const int64_t memory_mb = std::max(task.resources.memory_mb, task.resources.memory_max_mb);
     const auto options = all_jvm_options(task, config);
     // The JVM refuses a maximum below its initial heap.
-    if (const auto initial_mb = initial_heap_mb(options); memory_mb > 0 && initial_mb && !chooses_heap(options))
+    if (const auto initial_mb = initial_heap_mb(options);
+        memory_mb > 0 && initial_mb && !chooses_heap(options))
         out.push_back(fmt::format("-Xmx{}m", std::max(java_heap_mb(memory_mb), *initial_mb)));
     out.insert(out.end(), config.jvm_options.begin(), config.jvm_options.end());
     if (!config.class_path.empty()) out.insert(out.end(), {"-cp", config.class_path});

@@ -112,7 +112,7 @@ Status set_isolation(const ContainerRequest& request, Bundle& bundle) {
     bundle.ambient_capabilities = false;
     if (!bundle.privileged) {
         bundle.seccomp = default_seccomp_profile(bundle.capabilities);
-        bundle.apparmor_profile = kAppArmorProfile;  // dropped later if the host cannot apply it
+        bundle.apparmor_profile = kAppArmorProfile;               // dropped later if the host cannot apply it
         bundle.masked_paths = {"/sys/devices/virtual/powercap"};  // a side channel that root can read
     }
     for (const std::string& option : request.config.security_opt) {

@@ -78,7 +78,8 @@ sdk::Fingerprint OciDriver::fingerprint() {
     if (!identity) return undetected(identity.error().message());
     const auto trial = [this, path = *runtime] { return try_runtime(path); };
     if (const Status tried = trial_.check(*identity, trial, context().fingerprint_changed); !tried)
-        return cannot_start_tasks(fmt::format("trial container with {}: {}", *runtime, tried.error().message()));
+        return cannot_start_tasks(
+            fmt::format("trial container with {}: {}", *runtime, tried.error().message()));
 
     sdk::Fingerprint found{{}, sdk::Health::Healthy, "Healthy", ""};
     found.attributes["driver.oci"] = {true, ""};

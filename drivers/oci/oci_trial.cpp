@@ -13,7 +13,7 @@ namespace drover::drivers::oci {
 Status OciDriver::try_runtime(const std::string& runtime) {
     const HostView host = host_view(default_host_paths());
     const auto program = find_command("true", "/", "/", kDefaultPath, view_of(host));
-    if (!program) return {};  // tasks do not need it
+    if (!program) return {};                     // tasks do not need it
     DROVER_CHECK(make_dirs(state_dir(), 0700));  // the trial would create it open to all users
     std::string profile = load_apparmor_profile() ? kAppArmorProfile : "";
     ContainerTrial trial;
@@ -21,7 +21,8 @@ Status OciDriver::try_runtime(const std::string& runtime) {
     trial.dir = state_dir() + "/.oci-trial";
     trial.task_cgroup = task_cgroup(trial.task_id);
     trial.command = {*program};
-    trial.prepare = [&](const sdk::TaskConfig& task, const std::string& group_path) -> Result<sdk::ProcessSpec> {
+    trial.prepare = [&](const sdk::TaskConfig& task,
+                        const std::string& group_path) -> Result<sdk::ProcessSpec> {
         IsolationPluginConfig settings;
         settings.allow_caps.clear();  // the agent may lack some that no task needs
         DROVER_TRY(Bundle bundle, task_bundle(task, IsolationTaskConfig(), settings, host, trial.dir));

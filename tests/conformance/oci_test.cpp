@@ -37,7 +37,8 @@ TEST_P(OciTest, IsHealthyOnlyWhileTheRuntimeStartsContainers) {
     const auto becomes = [&](sdk::Health health, const std::string& description) {
         return eventually([&] {
             const auto found = plugin_->fingerprint();
-            return found && found->health == health && found->description.find(description) != std::string::npos;
+            return found && found->health == health &&
+                   found->description.find(description) != std::string::npos;
         });
     };
     EXPECT_TRUE(becomes(sdk::Health::Unhealthy, "not here"));
