@@ -2,10 +2,10 @@
 #include "devices/pci/pci_device.h"
 
 #include <set>
+#include <utility>
 
 #include "base/files.h"
 #include "base/strings.h"
-#include "cdi/registry.h"
 
 namespace drover::devices {
 
@@ -64,7 +64,7 @@ Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
         if (rule.accelerator) group.device_class = sdk::DeviceClass::Accelerator;
         for (const auto& [key, value] : rule.attributes) group.attributes[key] = {value, ""};
     }
-    std::optional<cdi::Registry> registry;
+    bool has_read_cdi = false;
     std::set<std::string> ids;
     for (const auto& [key, match] : found_) {
         auto& device = groups[key.first].devices.emplace_back(match.device);
@@ -75,9 +75,9 @@ Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
         }
         const auto& kind = config_.rules[key.first].cdi_kind;
         if (kind.empty() || !device.healthy) continue;
-        if (!registry) registry = cdi::Registry::load(root_);
-        const auto name = registry->find(kind, device.id, match.nodes, foreign_nodes(match));
-        const auto error = name ? registry->missing_mount(*name) : name.error().message();
+        if (!std::exchange(has_read_cdi, true)) cdi_.reload(root_);
+        const auto name = cdi_.find(kind, device.id, match.nodes, foreign_nodes(match));
+        const auto error = name ? cdi_.missing_mount(*name) : name.error().message();
         if (error.empty()) continue;
         device.healthy = false;
         device.draining = true;

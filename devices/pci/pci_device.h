@@ -4,6 +4,7 @@
 #pragma once
 #include <mutex>
 
+#include "cdi/registry.h"
 #include "devices/pci/rules.h"
 
 namespace drover::devices {
@@ -32,6 +33,7 @@ class PciDevice final : public sdk::DevicePlugin {
     const std::string root_;
     std::mutex mutex_;
     PciConfig config_;
+    cdi::Registry cdi_;
     // The devices of the last scan, keyed by rule index and device ID.
     std::map<std::pair<size_t, std::string>, RuleMatch> found_;
 };

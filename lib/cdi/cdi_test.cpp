@@ -107,6 +107,24 @@ TEST_F(CdiRegistry, UnusableDevicesAreErrors) {
     EXPECT_THAT(error(), HasSubstr("world-writable"));
 }
 
+TEST_F(CdiRegistry, ReloadFollowsTheFilesAndParsesOnlyChangedOnes) {
+    put("/etc/cdi/a.yaml", spec_with("", "a"));
+    put("/etc/cdi/broken.json", "{");
+    Registry registry;
+    EXPECT_EQ(registry.reload(root_), 2u);
+    EXPECT_EQ(registry.reload(root_), 0u);
+    EXPECT_TRUE(registry.resolve({"x.com/y=a"}));
+    EXPECT_EQ(registry.errors().size(), 1u);
+    put("/etc/cdi/a.yaml", spec_with("", "b"));
+    EXPECT_EQ(registry.reload(root_), 1u);
+    EXPECT_FALSE(registry.resolve({"x.com/y=a"}));
+    EXPECT_TRUE(registry.resolve({"x.com/y=b"}));
+    ASSERT_TRUE(remove_tree(root_ + "/etc/cdi"));
+    EXPECT_EQ(registry.reload(root_), 0u);
+    EXPECT_FALSE(registry.has_kind("x.com/y"));
+    EXPECT_TRUE(registry.errors().empty());
+}
+
 TEST_F(CdiRegistry, FindNeverReturnsADeviceWithForeignNodes) {
     put("/etc/cdi/a.yaml", spec_with("deviceNodes: [{path: /dev/0}]", "a"));
     put("/etc/cdi/b.yaml", spec_with("deviceNodes: [{path: /dev/0}, {path: /dev/1}]", "both"));

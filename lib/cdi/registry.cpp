@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "base/files.h"
 #include "base/strings.h"
@@ -13,15 +14,14 @@
 namespace drover::cdi {
 namespace {
 
-Result<Spec> read_spec(const std::string& path) {
+Result<std::string> read_spec_file(const std::string& path) {
     struct stat info {};
     if (::stat(path.c_str(), &info) != 0) return Error::from_errno(path);
     // Hooks run as root, and opening a FIFO would block.
     if (!S_ISREG(info.st_mode) || (info.st_mode & S_IWOTH))
         return make_error(Code::PermissionDenied, "{}: expected a regular file that is not world-writable",
                           path);
-    DROVER_TRY(const auto text, read_file(path, kFileBytesMax));
-    return parse_spec(text).context(path);
+    return read_file(path, kFileBytesMax);
 }
 
 Status merge_edits(const Edits& from, Edits& to) {
@@ -51,11 +51,21 @@ Status merge_edits(const Edits& from, Edits& to) {
 
 Registry Registry::load(const std::string& root) {
     Registry registry;
-    for (const char* dir : {"/etc/cdi", "/var/run/cdi"}) registry.load_directory(root + dir);
+    registry.reload(root);
     return registry;
 }
 
-void Registry::load_directory(const std::string& dir) {
+size_t Registry::reload(const std::string& root) {
+    const Files earlier = std::exchange(files_, {});
+    devices_.clear();
+    errors_.clear();
+    for (const char* dir : {"/etc/cdi", "/var/run/cdi"}) load_directory(root + dir, earlier);
+    return static_cast<size_t>(std::ranges::count_if(files_, [&](const auto& file) {
+        return !earlier.contains(file.first) || earlier.at(file.first) != file.second;
+    }));
+}
+
+void Registry::load_directory(const std::string& dir, const Files& earlier) {
     auto files = list_dir(dir);
     if (!files) {
         if (files.error().code() != Code::NotFound) errors_.push_back(files.error().message());
@@ -69,12 +79,21 @@ void Registry::load_directory(const std::string& dir) {
     std::map<std::string, std::string> defined_in;
     for (const auto& file : *files) {
         const auto path = join_path(dir, file);
-        auto parsed = read_spec(path);
-        if (!parsed) {
-            errors_.push_back(parsed.error().message());
+        const auto text = read_spec_file(path);
+        if (!text) {
+            errors_.push_back(text.error().message());
             continue;
         }
-        const auto spec = std::make_shared<const Spec>(std::move(*parsed));
+        auto& parsed = files_[path];
+        if (const auto known = earlier.find(path); known != earlier.end() && known->second->text == *text)
+            parsed = known->second;
+        else
+            parsed = std::make_shared<const File>(File{*text, parse_spec(*text).context(path)});
+        if (!parsed->spec) {
+            errors_.push_back(parsed->spec.error().message());
+            continue;
+        }
+        const std::shared_ptr<const Spec> spec(parsed, &*parsed->spec);
         for (const auto& [device, edits] : spec->devices) {
             const auto name = spec->kind + "=" + device;
             if (const auto [first, fresh] = defined_in.emplace(name, path); fresh) {

@@ -12,6 +12,8 @@ class Registry {
     // Reads /etc/cdi and /var/run/cdi below `root`; the latter takes precedence. Invalid files are skipped,
     // so that one vendor's file cannot disable another's devices.
     static Registry load(const std::string& root = "");
+    // Reads the files again, and parses only those whose content has changed. Returns their number.
+    size_t reload(const std::string& root);
 
     // Returns the name of the device of `kind` that is called `id`, or else of one that has all of
     // `own_nodes`. A device that has any of `foreign_nodes` never matches: that excludes aggregates such as
@@ -35,9 +37,16 @@ class Registry {
         std::shared_ptr<const Spec> spec;
         const Edits* edits;  // points into `spec`
     };
-    void load_directory(const std::string& dir);
+    // The content is compared, because a timestamp can miss a quick second write.
+    struct File {
+        std::string text;
+        Result<Spec> spec;
+    };
+    using Files = std::map<std::string, std::shared_ptr<const File>>;  // by path
+    void load_directory(const std::string& dir, const Files& earlier);
     Error not_found(const std::string& what) const;
 
+    Files files_;
     std::map<std::string, Entry> devices_;
     std::vector<std::string> errors_;
 };
