@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "devices/nvidia/gpu_nodes.h"
 
+#include <fnmatch.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
@@ -9,7 +10,6 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
-#include "cdi/registry.h"
 
 namespace drover::devices {
 namespace {
@@ -51,14 +51,27 @@ std::optional<uint64_t> uvm_major(const std::string& root) {
     return std::nullopt;
 }
 
-constexpr char kCdiKind[] = "nvidia.com/gpu";
-
-Result<std::string> find_cdi_name(const cdi::Registry& registry, const Gpu& gpu, const std::vector<Gpu>& all,
-                                  const std::string& root) {
+// `foreign` has the device files of all the node's GPUs.
+GpuCdiDevice resolve_cdi_device(const cdi::Registry& registry, const Gpu& gpu, bool is_only_gpu,
+                                std::vector<std::string> foreign, const std::string& root) {
     const auto own = own_paths({gpu}, root);
-    auto foreign = own_paths(all, root);
-    std::erase_if(foreign, [&](const std::string& path) { return std::ranges::count(own, path) > 0; });
-    return registry.find(kCdiKind, gpu.uuid, own, foreign);
+    const auto is_own = [&](const std::string& path) { return std::ranges::count(own, path) > 0; };
+    std::erase_if(foreign, is_own);
+    auto name = registry.find(kGpuCdiKind, gpu.uuid, own, foreign);
+    // Under WSL, NVIDIA's generator writes only this entry. It may predate a MIG instance.
+    if (const auto all = fmt::format("{}=all", kGpuCdiKind);
+        !name && is_only_gpu && !gpu.mig && registry.resolve({all}))
+        name = all;
+    if (!name) return {"", name.error().message()};
+    const auto edits = registry.resolve({*name});
+    if (!edits) return {edits.error().code() == Code::NotFound ? *name : "", edits.error().message()};
+    // An outdated file can name a GPU that the node no longer has, which task_cdi_edits() refuses.
+    for (const auto& node : edits->nodes)
+        if (gpu.minor && ::fnmatch("/dev/nvidia[0-9]*", node.host_path.c_str(), 0) == 0 &&
+            !is_own(node.host_path))
+            return {"",
+                    fmt::format("CDI device {} has {}, which is not {}", *name, node.host_path, gpu.uuid)};
+    return {*name, ""};
 }
 
 }  // namespace
@@ -79,40 +92,20 @@ std::vector<sdk::DeviceNode> gpu_nodes(const std::vector<Gpu>& gpus, const std::
     return out;
 }
 
-std::vector<std::string> gpu_cdi_names(const std::vector<Gpu>& gpus, const std::vector<Gpu>& all,
-                                       const std::string& root) {
-    const auto registry = cdi::Registry::load(root);
-    if (!registry.has_kind(kCdiKind) && registry.errors().empty()) return {};
-    std::vector<std::string> names;
-    for (const Gpu& gpu : gpus) {
-        auto name = find_cdi_name(registry, gpu, all, root);
-        if (!name) {
-            log::warn("nvidia-gpu", "starting a task without CDI; run `nvidia-ctk cdi generate`",
-                      {{"error", name.error().message()}});
-            return {};
-        }
-        names.push_back(std::move(*name));
-    }
-    return names;
-}
-
-std::map<std::string, std::string> gpu_cdi_errors(const std::vector<Gpu>& all, const std::string& root) {
-    std::map<std::string, std::string> errors;
-    const auto registry = cdi::Registry::load(root);
-    if (!registry.has_kind(kCdiKind)) return errors;
+std::map<std::string, GpuCdiDevice> resolve_gpu_cdi(const cdi::Registry& registry,
+                                                    const std::vector<Gpu>& all, const std::string& root) {
+    // A node without any specification is not an error.
+    const bool has_files = registry.has_kind(kGpuCdiKind) || !registry.errors().empty();
+    const auto paths = has_files ? own_paths(all, root) : std::vector<std::string>();
+    std::map<std::string, GpuCdiDevice> out;
     for (const Gpu& gpu : all)
-        if (const auto name = find_cdi_name(registry, gpu, all, root))
-            if (auto error = registry.missing_mount(*name); !error.empty())
-                errors[gpu.uuid] = std::move(error);
-    return errors;
+        out[gpu.uuid] =
+            has_files ? resolve_cdi_device(registry, gpu, all.size() == 1, paths, root) : GpuCdiDevice();
+    return out;
 }
 
-bool has_gpu_cdi(const std::string& root) {
-    return cdi::Registry::load(root).has_kind(kCdiKind);
-}
-
-Status check_memory_limit_hook(const std::vector<std::string>& cdi_names, const std::string& root) {
-    DROVER_TRY(const auto edits, cdi::Registry::load(root).resolve(cdi_names));
+Status check_memory_limit_hook(const cdi::Registry& registry, const std::vector<std::string>& cdi_names) {
+    DROVER_TRY(const auto edits, registry.resolve(cdi_names));
     for (const auto& hook : edits.hooks)
         if (std::ranges::count(hook.args, "apply-cuda-memory-limits") > 0) return {};
     return Error(

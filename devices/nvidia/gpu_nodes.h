@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "cdi/registry.h"
 #include "devices/nvidia/nvml.h"
 #include "drover/types.h"
 
@@ -14,15 +15,19 @@ namespace drover::devices {
 // /proc.
 std::vector<sdk::DeviceNode> gpu_nodes(const std::vector<Gpu>& gpus, const std::string& root = "");
 
-// Returns the CDI names of `gpus`, or none unless the node's specifications define each of them. `all` is
-// every GPU of the node.
-std::vector<std::string> gpu_cdi_names(const std::vector<Gpu>& gpus, const std::vector<Gpu>& all,
-                                       const std::string& root);
-bool has_gpu_cdi(const std::string& root);  // whether any specification defines NVIDIA GPUs
-// Returns, by UUID, why a GPU's CDI specification would fail its tasks.
-std::map<std::string, std::string> gpu_cdi_errors(const std::vector<Gpu>& all, const std::string& root);
+inline constexpr char kGpuCdiKind[] = "nvidia.com/gpu";
+
+struct GpuCdiDevice {
+    std::string name;   // qualified; empty if no specification covers the GPU
+    std::string error;  // why none does, or which mount of the named device has no source
+};
+
+// Finds and resolves the CDI device of each of the node's GPUs, by UUID. Fingerprints and reservations both
+// use it, so that a task is placed only where it can start.
+std::map<std::string, GpuCdiDevice> resolve_gpu_cdi(const cdi::Registry& registry,
+                                                    const std::vector<Gpu>& all, const std::string& root);
 // Checks that these CDI devices run NVIDIA's hook that limits a cgroup's GPU memory.
-Status check_memory_limit_hook(const std::vector<std::string>& cdi_names, const std::string& root);
+Status check_memory_limit_hook(const cdi::Registry& registry, const std::vector<std::string>& cdi_names);
 
 // Creates /dev/nvidia-uvm and /dev/nvidia-uvm-tools if they are missing. CUDA does that on first use, but
 // cannot from inside a container. Fails if the kernel module is not loaded.

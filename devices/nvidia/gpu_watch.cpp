@@ -47,7 +47,7 @@ void find_direct_links(std::vector<GpuScan::Entry>& gpus) {
 GpuScan::Entry unidentified_gpu(std::string id, std::string reason, std::string address = "") {
     Gpu gpu;
     gpu.uuid = std::move(id);
-    gpu.name = "unknown";
+    gpu.name = kUnknownGpuModel;
     gpu.pci_bus_id = std::move(address);
     return {gpu, {Severity::Fatal, std::move(reason)}};
 }

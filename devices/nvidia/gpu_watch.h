@@ -11,6 +11,8 @@
 
 namespace drover::devices {
 
+inline constexpr char kUnknownGpuModel[] = "unknown";  // of a GPU that does not respond
+
 struct GpuScan {
     struct Entry {
         Gpu gpu;

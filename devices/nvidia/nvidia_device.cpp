@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "devices/nvidia/nvidia_device.h"
 
+#include "base/log.h"
 #include "base/strings.h"
 #include "devices/model_sizes.h"
 #include "devices/nvidia/gpu_nodes.h"
@@ -128,6 +129,42 @@ sdk::DeviceSharing sharing_of(const Gpu& gpu, const NvidiaConfig& config) {
             .enforced = !config.mps_pipe_directory.empty()};
 }
 
+// Tells the scheduler which of the group's GPUs an image cannot get.
+void report_cdi_coverage(const std::map<std::string, GpuCdiDevice>& resolved, const NvidiaConfig& config,
+                         sdk::DeviceGroup& group) {
+    // Older servers send no image to a node if any of its groups is marked.
+    if (group.name.starts_with(kUnknownGpuModel)) return;
+    std::vector<std::string> missing;
+    for (const auto& gpu : group.devices) {
+        const auto& device = resolved.at(gpu.id);
+        // If a reservation has no CDI names, the oci driver takes the UUID as the name.
+        const bool covered =
+            config.cdi ? !device.name.empty() : device.error.empty() && device.name.ends_with("=" + gpu.id);
+        if (!covered) missing.push_back(gpu.id);
+    }
+    if (missing.size() == group.devices.size())
+        group.attributes["cdi_missing"] = {true, ""};
+    else if (!missing.empty())
+        group.attributes["unique.cdi_missing_ids"] = {join(missing, ","), ""};  // model::kCdiMissingIds
+}
+
+// Returns the CDI names of the GPUs, or none unless each has one.
+std::vector<std::string> cdi_names(const std::map<std::string, GpuCdiDevice>& resolved,
+                                   const std::vector<std::string>& ids) {
+    std::vector<std::string> names;
+    for (const auto& id : ids) {
+        const auto& device = resolved.at(id);
+        if (device.name.empty()) {
+            if (!device.error.empty())
+                log::warn("nvidia-gpu", "starting a task without CDI; run `nvidia-ctk cdi generate`",
+                          {{"error", device.error}});
+            return {};
+        }
+        names.push_back(device.name);
+    }
+    return names;
+}
+
 // The group of this name, made when it is the first one's.
 template <class Group>
 Group& group_of(std::vector<Group>& groups, const std::string& name) {
@@ -191,13 +228,18 @@ Result<GpuScan> NvidiaDevice::look() {
     return seen;
 }
 
+cdi::Registry NvidiaDevice::read_cdi() {
+    const std::lock_guard lock(cdi_mutex_);
+    cdi_.reload(root_);
+    return cdi_;
+}
+
 Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
     DROVER_TRY(const GpuScan seen, look());
     const auto now = config();
     std::vector<sdk::DeviceGroup> groups;
     std::map<std::string, int64_t> smallest_mib;
-    std::map<std::string, std::string> cdi_errors;
-    if (now.cdi) cdi_errors = gpu_cdi_errors(all_gpus(seen), root_);
+    const auto cdi_devices = resolve_gpu_cdi(read_cdi(), all_gpus(seen), root_);
     auto start_fault = start_probe_.fault(kPollsPerStartProbe * now.fingerprint_period.count());
     if (start_fault.empty() && !now.mps_pipe_directory.empty())
         if (const auto usable = check_mps_daemon({now.mps_pipe_directory, now.mps_shm_directory}); !usable)
@@ -217,7 +259,9 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
         }
         auto health = entry.health();
         if (!start_fault.empty()) health.escalate({Severity::Withhold, start_fault});
-        if (cdi_errors.contains(gpu.uuid)) health.escalate({Severity::Withhold, cdi_errors.at(gpu.uuid)});
+        if (const auto& device = cdi_devices.at(gpu.uuid);
+            now.cdi && !device.name.empty() && !device.error.empty())
+            health.escalate({Severity::Withhold, device.error});
         group.devices.push_back({.id = gpu.uuid,
                                  .healthy = health.healthy(),
                                  .health_description = health.reason,
@@ -230,8 +274,7 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
     }
     if (const auto domain = nvlink_domain(seen); !domain.empty())
         for (auto& group : groups) group.attributes["nvlink_domain"] = {domain, ""};
-    if (!has_gpu_cdi(root_))
-        for (auto& group : groups) group.attributes["cdi_missing"] = {true, ""};
+    for (auto& group : groups) report_cdi_coverage(cdi_devices, now, group);
     return groups;
 }
 
@@ -249,7 +292,8 @@ Result<sdk::DeviceReservation> NvidiaDevice::reserve(const std::vector<std::stri
     // container.
     out.env["NVIDIA_VISIBLE_DEVICES"] = out.env["CUDA_VISIBLE_DEVICES"] = join(device_ids, ",");
     out.devices = gpu_nodes(wanted, root_);
-    if (config().cdi) out.cdi_devices = gpu_cdi_names(wanted, all_gpus(seen), root_);
+    if (config().cdi)
+        out.cdi_devices = cdi_names(resolve_gpu_cdi(read_cdi(), all_gpus(seen), root_), device_ids);
     return out;
 }
 
@@ -261,7 +305,7 @@ Result<sdk::DeviceReservation> NvidiaDevice::reserve_share(const std::vector<std
     if (share.memory_mb > 0) out.env["DROVER_GPU_MEMORY_MB"] = std::to_string(share.memory_mb);
     const auto now = config();
     if (now.cgroup_memory_limits && share.memory_mb > 0) {
-        DROVER_CHECK(check_memory_limit_hook(out.cdi_devices, root_));
+        DROVER_CHECK(check_memory_limit_hook(read_cdi(), out.cdi_devices));
         for (const char* name :
              {"NVIDIA_GPU_MEMORY_REQUEST", "NVIDIA_GPU_MEMORY_LIMIT"})  // the hook needs both
             out.env[name] = std::to_string(share.memory_mb);

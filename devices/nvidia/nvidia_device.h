@@ -8,6 +8,7 @@
 #include <memory>
 #include <mutex>
 
+#include "cdi/registry.h"
 #include "devices/nvidia/gpu_watch.h"
 #include "devices/nvidia/start_probe.h"
 #include "drover/config.h"
@@ -53,6 +54,7 @@ class NvidiaDevice final : public sdk::DevicePlugin {
  private:
     NvidiaConfig config() const;
     Result<GpuScan> look();  // without those that are ignored
+    cdi::Registry read_cdi();
 
     const std::string root_;
     const std::shared_ptr<GpuWatch> watch_ = std::make_shared<GpuWatch>(root_);
@@ -60,6 +62,8 @@ class NvidiaDevice final : public sdk::DevicePlugin {
     mutable std::mutex mutex_;
     NvidiaConfig config_;
     std::optional<GpuScan> last_look_;  // while the driver works
+    std::mutex cdi_mutex_;
+    cdi::Registry cdi_;  // kept so that unchanged files are not parsed again
 };
 
 }  // namespace drover::devices

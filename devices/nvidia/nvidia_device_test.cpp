@@ -66,6 +66,16 @@ class Nvidia : public FakeRoot {
         return states(restarted);
     }
     sdk::DeviceGroup first_group() { return device_.fingerprint().value().at(0); }
+    // Returns "all", "none" or the IDs of the group's GPUs that images cannot use.
+    std::string without_cdi(size_t group = 0) {
+        const auto attributes = device_.fingerprint().value().at(group).attributes;
+        const auto ids = attributes.find("unique.cdi_missing_ids");
+        if (ids != attributes.end()) return ids->second.text();
+        return attributes.contains("cdi_missing") ? "all" : "none";
+    }
+    void put_cdi(const std::string& devices) {
+        put("/etc/cdi/nvidia.yaml", "cdiVersion: 0.5.0\nkind: nvidia.com/gpu\ndevices: [" + devices + "]\n");
+    }
 
     void* library_ = nullptr;
     NvidiaDevice device_{root_};
@@ -314,6 +324,45 @@ TEST_F(Nvidia, CdiNamesFollowDeviceNodesAndSkipStaleEntries) {
     EXPECT_THAT(device_.reserve({"g0"})->cdi_devices, ElementsAre("nvidia.com/gpu=7"));
     EXPECT_THAT(device_.reserve({"g1"})->cdi_devices, ElementsAre());
     ASSERT_TRUE(device_.set_config(msgpack({{"cdi", false}})));
+    EXPECT_THAT(device_.reserve({"g0"})->cdi_devices, ElementsAre());
+}
+
+TEST_F(Nvidia, CdiCoverageIsReportedForEachGpuAndFollowsTheFiles) {
+    states_with({"", "", "", "error=15"});
+    EXPECT_EQ(without_cdi(), "all");
+    put_cdi("{name: g1}, {name: all}");
+    EXPECT_EQ(without_cdi(), "g0,g2");
+    EXPECT_FALSE(first_group().attributes.contains("cdi_missing"));
+    put_cdi("{name: g0}, {name: g1}, {name: 2, containerEdits: {deviceNodes: [{path: /dev/nvidia2}]}}");
+    EXPECT_EQ(without_cdi(), "none");
+    EXPECT_EQ(without_cdi(1), "none") << "a lost GPU must not keep images off the node";
+    ASSERT_TRUE(device_.set_config(msgpack({{"cdi", false}})));
+    EXPECT_EQ(without_cdi(), "g2");
+}
+
+TEST_F(Nvidia, ACdiFileFromBeforeMigCoversOnlyTheWholeGpus) {
+    put_cdi("{name: a}, {name: b}");
+    say("gpu uuid=a name=X bus=1\ngpu uuid=b name=X bus=2 mig=1\nmig uuid=b1 name=X_MIG gi=1 ci=0\n");
+    EXPECT_EQ(states(device_), "hh");
+    EXPECT_EQ(without_cdi(0), "none");
+    EXPECT_EQ(without_cdi(1), "all");
+}
+
+TEST_F(Nvidia, TheOnlyGpuOfANodeTakesTheCdiEntryAll) {
+    put_cdi("{name: all, containerEdits: {deviceNodes: [{path: /dev/dxg}]}}");
+    states_with({""});
+    EXPECT_EQ(without_cdi(), "none");
+    EXPECT_THAT(device_.reserve({"g0"})->cdi_devices, ElementsAre("nvidia.com/gpu=all"));
+    for (const char* stale : {"deviceNodes: [{path: /dev/nvidia0}, {path: /dev/nvidia1}]",
+                              "mounts: [{containerPath: /a, hostPath: /no/such}]"}) {
+        put_cdi(fmt::format("{{name: all, containerEdits: {{{}}}}}", stale));
+        EXPECT_EQ(states(device_), "h") << stale;
+        EXPECT_EQ(without_cdi(), "all") << stale;
+    }
+    put_cdi("{name: all}");
+    states_with({"", ""});
+    ASSERT_TRUE(device_.set_config(msgpack({{"ignored_gpu_ids", sdk::Value::List{"g1"}}})));
+    EXPECT_EQ(without_cdi(), "all");
     EXPECT_THAT(device_.reserve({"g0"})->cdi_devices, ElementsAre());
 }
 

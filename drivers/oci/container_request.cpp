@@ -10,7 +10,8 @@
 namespace drover::drivers::oci {
 namespace {
 
-// Nomad's device plugins name GPUs only in a variable, which is meant for NVIDIA's runtime.
+// Nomad's device plugins, and the bundled one with `cdi = false`, name GPUs only in a variable, which is
+// meant for NVIDIA's runtime.
 Status request_gpus_through_cdi(const ContainerFacts& facts, ContainerRequest& request) {
     sdk::TaskConfig& task = request.task;
     const auto gpus = task.device_env.find("NVIDIA_VISIBLE_DEVICES");
