@@ -3,8 +3,11 @@
 
 #include <boost/container_hash/hash.hpp>
 
+#include "base/strings.h"
 #include "model/device_model.h"
 #include "model/devices.h"
+#include "model/image_tasks.h"
+#include "model/node_faults.h"
 #include "server-lite/scheduler/hardware/device_match.h"
 #include "server-lite/scheduler/hardware/fit.h"
 
@@ -67,7 +70,21 @@ size_t device_layout_hash(const Hardware& hardware) {
     for (const auto& one : hardware.devices)
         boost::hash_combine(hash, std::tie(one.usable, one.resetting, one.link, one.numa, one.pci_switch,
                                            one.links, one.relatives));
+    // The models' hashes already cover which devices lack CDI.
+    if (hardware.has_cdi_gaps)
+        boost::hash_combine(hash, hardware.node->attributes().contains(model::kDockerServedBy));
     return hash;
+}
+
+// Marks the group's devices, which begin at `first`, that its plugin reports as lacking CDI.
+void mark_cdi_gaps(const model::NodeDeviceResource& group, size_t first, Hardware& out) {
+    const bool all = group.attributes().contains("cdi_missing");
+    const auto listed = group.attributes().find(model::kCdiMissingIds);
+    if (!all && listed == group.attributes().end()) return;
+    const auto ids = all ? std::vector<std::string>() : split(listed->second.string(), ',');
+    for (auto& device : std::span(out.devices).subspan(first))
+        device.lacks_cdi = all || std::ranges::count(ids, device.info->id()) > 0;
+    out.has_cdi_gaps = true;
 }
 
 void add_devices(const model::Node& node, int only_numa, Hardware& out) {
@@ -90,6 +107,7 @@ void add_devices(const model::Node& node, int only_numa, Hardware& out) {
             added.shared_between_namespaces = model::may_share_between_namespaces(group);
             out.has_resetting = out.has_resetting || added.resetting;
         }
+        mark_cdi_gaps(group, first, out);
         out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group),
                               !model::is_last_resort(node, group), model::is_accelerator(group),
                               device_model_hash(group)});
@@ -153,6 +171,13 @@ std::optional<size_t> Hardware::find(const std::string& key, const HeldDevice& h
 void Hardware::take(size_t device, int64_t parts, std::span<int64_t> free) const {
     free[device] = std::max<int64_t>(0, free[device] - parts);
     for (const size_t relative : devices[device].relatives) free[relative] = 0;
+}
+
+// An image has no driver libraries, and the oci plugin adds them only through CDI.
+bool Hardware::restricts_to_cdi(const model::Task& task) const {
+    return has_cdi_gaps &&
+           (task.driver() == model::kOciDriver ||
+            (task.driver() == model::kDockerDriver && node->attributes().contains(model::kDockerServedBy)));
 }
 
 void Hardware::cache_free_parts(const UsagePtr& usage) const {

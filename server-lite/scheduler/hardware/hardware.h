@@ -31,6 +31,7 @@ struct Hardware {
         bool usable = false;                 // it is healthy, and so are its relatives
         bool resetting = false;              // it, or one of its relatives
         bool shared_between_namespaces = false;
+        bool lacks_cdi = false;  // no CDI specification covers it
     };
     struct Group {
         const model::NodeDeviceResource* info;
@@ -56,6 +57,7 @@ struct Hardware {
     size_t accelerators = 0;           // see is_accelerator_capacity()
     size_t layout_hash = 0;            // equal for nodes whose devices agree in model, state and topology
     bool has_relatives = false, has_valid_sets = false, has_resetting = false;
+    bool has_cdi_gaps = false;  // some device lacks CDI
     const model::Node* node = nullptr;
 
     // Returns the index of an entry of NodeUsage::devices, also if its group has been renamed.
@@ -66,6 +68,8 @@ struct Hardware {
     // Takes `parts` of a device from the result of free_parts().
     void take(size_t device, int64_t parts, std::span<int64_t> free) const;
     bool has_memory(int numa, int64_t memory_mb, const NodeUsage& usage) const;
+    // Returns true if the node has devices that lack CDI, and the task cannot use those.
+    bool restricts_to_cdi(const model::Task& task) const;
     // Caches free_parts() for a stored usage, since most nodes do not change between evaluations. Not
     // thread-safe: each thread has its own NodeCache.
     void cache_free_parts(const UsagePtr& usage) const;

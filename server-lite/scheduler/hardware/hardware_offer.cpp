@@ -51,9 +51,10 @@ class HardwareSearch {
         if (order_.size() > 1)
             std::ranges::stable_sort(order_, {}, [&](const Step& step) {
                 const bool gpu = !step.choices.empty() && hardware.groups[step.choices[0].group].accelerator;
-                return std::tuple(
-                    !picks_instances(*ask.device_requests[step.device_request].options[0].request),
-                    step.choices.size(), !gpu);
+                const auto& request = ask.device_requests[step.device_request];
+                return std::tuple(!picks_instances(*request.options[0].request),
+                                  !hardware.restricts_to_cdi(*ask.tasks[request.task].info),
+                                  step.choices.size(), !gpu);
             });
         for (const auto& task : ask.tasks) cores_needed_ += task.cores;
         if (cores_needed_ > 0)
@@ -225,6 +226,7 @@ class HardwareSearch {
         const auto& device_request = ask_.device_requests[order_[next].device_request];
         const int numa =
             device_request.near_cores ? offer_.bindings[device_request.task].numa : Hardware::kUnknown;
+        const bool needs_cdi = hardware_.restricts_to_cdi(*ask_.tasks[device_request.task].info);
         for (const auto& choice : order_[next].choices) {
             if (++steps_ > kStepsMax) return false;
             const auto& request = *device_request.options[choice.option].request;
@@ -236,6 +238,7 @@ class HardwareSearch {
             for (size_t at = group.first; at < group.end; ++at) {
                 const auto& device = hardware_.devices[at];
                 if (parts_[at] >= parts && (numa == Hardware::kUnknown || device.numa == numa) &&
+                    !(needs_cdi && device.lacks_cdi) &&
                     (!by_id || instance_matches(request, *group.info, device.info->id())))
                     indexes.push_back(at);
             }

@@ -8,6 +8,8 @@
 #include <random>
 
 #include "base/strings.h"
+#include "model/image_tasks.h"
+#include "model/node_faults.h"
 #include "model/shortages.h"
 #include "server-lite/scheduler/hardware/fit.h"
 
@@ -51,6 +53,7 @@ class HardwareOffers : public ::testing::Test {
                      int memory_mb = 10) {
         model::TaskGroup group;
         auto& wants = *group.add_tasks()->mutable_resources();
+        group.mutable_tasks(0)->set_driver(driver_);
         wants.set_cores(cores);
         wants.set_memory_mb(memory_mb);
         wants.mutable_numa()->set_affinity(numa);
@@ -115,6 +118,7 @@ class HardwareOffers : public ::testing::Test {
     }
 
     uint64_t adapters_ = 0;  // how many take() requests
+    std::string driver_;
     model::Node node_;
     NodeUsage usage_;
     std::vector<model::Allocation> held_;
@@ -127,6 +131,34 @@ TEST_F(HardwareOffers, WholeCoresFirstUnderOneCacheOrOnOneNode) {
     EXPECT_EQ(take(1, 0), "cores 1");
     EXPECT_EQ(take(2, 0), "cores 7,23");
     EXPECT_EQ(take(2, 0), "cores");
+}
+
+TEST_F(HardwareOffers, ImagesGetOnlyGpusThatCdiCovers) {
+    (*gpus().mutable_attributes())[model::kCdiMissingIds].set_string("0,1,2,3,4,6,7");
+    driver_ = "oci";
+    EXPECT_EQ(take(0, 1), "gpus 5");
+    EXPECT_EQ(take(0, 1), model::kNoDevicesLabel);
+    driver_ = "docker";
+    EXPECT_TRUE(take(0, 1).starts_with("gpus ")) << "a Docker daemon has NVIDIA's runtime";
+    const size_t with_daemon = hardware_of(node_).layout_hash;
+    (*node_.mutable_attributes())[model::kDockerServedBy] = "oci";
+    EXPECT_NE(hardware_of(node_).layout_hash, with_daemon);
+    EXPECT_EQ(take(0, 1), model::kNoDevicesLabel);
+    driver_ = "exec";
+    EXPECT_TRUE(take(0, 6).starts_with("gpus "));
+}
+
+TEST_F(HardwareOffers, AnotherTaskOfTheGroupLeavesAnImageItsGpu) {
+    (*gpus().mutable_attributes())[model::kCdiMissingIds].set_string("1,2,3,4,5,6,7");
+    model::TaskGroup group;
+    for (const char* driver : {"exec", "oci"}) {
+        auto& task = *group.add_tasks();
+        task.set_driver(driver);
+        task.mutable_resources()->add_devices()->set_name("gpu");
+    }
+    const auto offer = offer_hardware(HardwareRequest::of(group), hardware_of(node_), usage_);
+    ASSERT_TRUE(offer);
+    EXPECT_EQ(offer->devices[1].indexes, std::vector<size_t>{0});
 }
 
 TEST_F(HardwareOffers, FastCoresBeforeSlowOnes) {

@@ -6,6 +6,7 @@
 #include "model/equal.h"
 #include "model/image_tasks.h"
 #include "model/isolation.h"
+#include "model/node_faults.h"
 #include "model/plugin_permissions.h"
 #include "model/shortages.h"
 #include "model/status.h"
@@ -56,6 +57,16 @@ std::string plugin_option_reason(const model::TaskGroup& group, const model::Nod
     for (const auto& task : group.tasks())
         if (auto reason = model::plugin_refusal(task, node); !reason.empty()) return reason;
     return {};
+}
+
+std::string missing_devices_reason(const HardwareRequest& request, const model::Node& node) {
+    if (request.device_requests.empty()) return {};
+    auto hardware = hardware_of(node);
+    if (offer_hardware(request, hardware, {})) return {};
+    // Blames CDI only if the request would fit with a complete specification.
+    if (std::exchange(hardware.has_cdi_gaps, false) && offer_hardware(request, hardware, {}))
+        return "no CDI specification for the GPUs; run `drover doctor` on the node";
+    return kMissingDevices;
 }
 
 // Checks only named host networks, because same_for_a_kind() assumes that the default one never matters.
@@ -114,6 +125,9 @@ std::string computed_class(const model::Node& node) {
         std::map<std::string, std::string> attributes;
         for (const auto& [key, value] : device.attributes()) attributes[key] = attribute_text(value);
         mix_map(attributes);
+        // Feasibility depends on these IDs, and is cached for the nodes of a NodeCache::Kind.
+        if (const auto ids = attributes.find(model::kCdiMissingIds); ids != attributes.end())
+            mix(ids->second);
     }
     return fmt::format("v1:{}", hash);
 }
@@ -177,22 +191,7 @@ std::string GroupFeasibility::class_reason(const model::Node& node) const {
     if (!daemon_option_.empty() && node.attributes().contains(model::kDockerServedBy))
         return "missing Docker daemon for " + daemon_option_;
     if (auto reason = isolation_reason(node); !reason.empty()) return reason;
-    if (lacks_cdi(node)) return "no CDI specification for the GPUs; run `drover doctor` on the node";
     return plugin_option_reason(group_, node);
-}
-
-// An image has no driver libraries, and the oci plugin adds them only through CDI.
-bool GroupFeasibility::lacks_cdi(const model::Node& node) const {
-    return std::ranges::any_of(devices_.device_requests, [&](const HardwareRequest::DeviceRequest& request) {
-        const auto& driver = devices_.tasks[request.task].info->driver();
-        if (driver != model::kOciDriver &&
-            (driver != model::kDockerDriver || !node.attributes().contains(model::kDockerServedBy)))
-            return false;
-        return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
-            return group.attributes().contains("cdi_missing") &&
-                   device_named(*request.options[0].request, group);
-        });
-    });
 }
 
 std::string GroupFeasibility::isolation_reason(const model::Node& node) const {
@@ -224,8 +223,7 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
     }
     for (const auto* c : by_node_constraints_)
         if (!check_constraint(*c, node)) return constraint_text(*c);
-    if (!devices_.device_requests.empty() && !offer_hardware(devices_, hardware_of(node), {}))
-        return kMissingDevices;
+    if (auto reason = missing_devices_reason(devices_, node); !reason.empty()) return reason;
     if (auto reason = network_or_volume_reason(node); !reason.empty()) return reason;
     return ipv6_port_reason(group_, node);
 }

@@ -50,7 +50,6 @@ class GroupFeasibility {
  private:
     std::string class_reason(const model::Node& node) const;
     std::string isolation_reason(const model::Node& node) const;
-    bool lacks_cdi(const model::Node& node) const;
     std::string node_reason(const model::Node& node) const;
     std::string network_or_volume_reason(const model::Node& node) const;
     std::vector<const model::Constraint*> constraints() const;

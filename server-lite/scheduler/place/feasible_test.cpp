@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
+#include "model/node_faults.h"
 #include "server-lite/scheduler/hardware/version.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
 
@@ -140,6 +141,41 @@ TEST(GroupFeasibility, WantsTheHostNetworkOfEveryPort) {
               "missing host network \"${meta.network}\" for port \"admin\"");
     (*worker.mutable_meta())["network"] = "inside";
     EXPECT_EQ(GroupFeasibility(job, group).reason(worker), "");
+}
+
+TEST(GroupFeasibility, AnImageNeedsEnoughGpusThatCdiCovers) {
+    auto worker = node();
+    (*worker.mutable_attributes())["driver.oci"] = "1";
+    (*worker.mutable_attributes())["driver.exec"] = "1";
+    for (const std::string name : {"a", "b"}) {
+        auto& gpus = *worker.mutable_node_resources()->add_devices();
+        gpus.set_type("gpu");
+        gpus.set_name(name);
+        for (const char* index : {"0", "1"}) {
+            auto& gpu = *gpus.add_instances();
+            gpu.set_id(name + index);
+            gpu.set_healthy(true);
+        }
+    }
+    const auto reason = [&](const char* driver, uint64_t count) {
+        model::Job job;
+        auto& task = *job.add_task_groups()->add_tasks();
+        task.set_driver(driver);
+        auto& request = *task.mutable_resources()->add_devices();
+        request.set_name("gpu");
+        request.set_count(count);
+        return std::string(GroupFeasibility(job, job.task_groups(0)).reason(worker));
+    };
+    auto& groups = *worker.mutable_node_resources()->mutable_devices();
+    (*groups[0].mutable_attributes())["cdi_missing"].set_bool_(true);
+    EXPECT_EQ(reason("oci", 2), "");
+    const auto complete = computed_class(worker);
+    (*groups[1].mutable_attributes())[model::kCdiMissingIds].set_string("b0");
+    EXPECT_NE(computed_class(worker), complete);
+    EXPECT_EQ(reason("oci", 1), "");
+    EXPECT_TRUE(reason("oci", 2).starts_with("no CDI specification"));
+    EXPECT_EQ(reason("oci", 3), kMissingDevices);
+    EXPECT_EQ(reason("exec", 2), "");
 }
 
 // The delays of one failure after the other, each at once when the attempt begins; the last one comes late,

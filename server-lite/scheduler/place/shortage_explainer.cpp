@@ -26,6 +26,7 @@ struct DeviceCount {
     int64_t unhealthy = 0;
     int64_t divided = 0;              // whose parts tasks hold
     int64_t of_other_namespaces = 0;  // that have enough left, but are not shared between namespaces
+    int64_t without_cdi = 0;          // free, but an image cannot use them
     int64_t memory_left_mb = 0;       // the largest free memory on one shared device
 
     std::string text(const HardwareRequest::Option& option, const model::Node& node) const {
@@ -39,6 +40,7 @@ struct DeviceCount {
             out += fmt::format(" ({} MiB requested, at most {} MiB left on one)", option.memory_mb,
                                memory_left_mb);
         if (divided > 0) out += fmt::format(" ({} more in use as parts)", divided);
+        if (without_cdi > 0) out += fmt::format(" ({} more without a CDI specification)", without_cdi);
         if (of_other_namespaces > 0)
             out += fmt::format(" ({} more in use by another namespace, and not shared between namespaces)",
                                of_other_namespaces);
@@ -52,6 +54,7 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
     const bool bound =
         device_request.near_cores && ask.tasks[device_request.task].numa == HardwareRequest::Numa::Require;
     const auto parts = ask.free_parts(hardware, usage), for_anyone = hardware.free_parts(usage);
+    const bool needs_cdi = hardware.restricts_to_cdi(*ask.tasks[device_request.task].info);
     DeviceCount most;
     for (const auto& group : hardware.groups) {
         const auto share = option.share_in(group);
@@ -63,6 +66,10 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
             const auto& device = hardware.devices[at];
             if (!instance_matches(*option.request, *group.info, device.info->id())) continue;
             here.unhealthy += !device.info->healthy();
+            if (needs_cdi && device.lacks_cdi) {
+                here.without_cdi += parts[at] >= device_parts(*share);
+                continue;
+            }
             here.memory_left_mb =
                 std::max(here.memory_left_mb, parts[at] * group.info->sharing().memory_mb() / kDeviceParts);
             if (parts[at] < device_parts(*share)) {

@@ -158,11 +158,16 @@ class Containers(unittest.TestCase):
         self.assertFalse(Path("/etc/card").exists() or Path(image, "etc/card").exists())
 
     def test_oci_needs_a_specification_for_an_nvidia_gpu(self) -> None:
-        wait_for("the attribute", lambda: "cdi_missing" in str(self.agent.get("/v1/nodes?resources=true")))
-        name = self.submit("echo ran", [T4], "oci")
+        def uncovered() -> list[str]:
+            groups = self.agent.get("/v1/nodes?resources=true")[0]["NodeResources"]["Devices"]
+            return [group["Name"] for group in groups if "cdi_missing" in (group.get("Attributes") or {})]
+        wait_for("the attribute", lambda: uncovered() == ["H100", "T4"])
+        path = self.install("nvidia.com/gpu", {"GPU-a": {"env": ["CARD=0"]}})
+        wait_for("the covered GPU", lambda: uncovered() == ["T4"])
+        name = self.submit("echo $CARD", [T4], "oci")
         wait_for("the reason", lambda: "no CDI specification" in self.agent.cli("job", "status", name).stdout)
-        self.install_cards("nvidia.com/gpu", ["GPU-a", "GPU-b"], [])
-        self.assertEqual(self.result(name), "ran")
+        path.write_text(path.read_text().replace("GPU-a", "GPU-b"))
+        self.assertEqual(self.result(name), "0")
 
     def test_java_applies_the_edits(self) -> None:
         require_program("java")
