@@ -8,6 +8,7 @@
 namespace drover::devices {
 namespace {
 
+// The first two lists matter only for drivers that report no recovery action.
 // 45 and 154 only accompany another Xid.
 constexpr int kInformationalXids[] = {14,  37,  38,  43,  44,  45,  63,  66,  67,  92,  93, 106,
                                       107, 108, 121, 137, 141, 152, 153, 154, 157, 160, 161};
@@ -16,8 +17,8 @@ constexpr int kApplicationXids[] = {8,   11,  13,  25,  31,  32,  39,  40,  41, 
                                     70,  71,  72,  75,  76,  77,  80,  82,  83,  84,  85,  86,
                                     88,  89,  94,  96,  97,  98,  99,  100, 101, 102, 103, 104,
                                     105, 126, 127, 128, 129, 130, 131, 132, 133, 134, 135, 139};
-// The GPU needs a reset, or the machine a reboot.
-constexpr int kFatalXids[] = {46, 48, 62, 64, 79, 95, 109, 110, 119, 120, 136, 140, 143, 151, 155, 156, 158};
+// The GPU needs a reset, or the machine a reboot. 109 is left out, because an application can cause it.
+constexpr int kFatalXids[] = {46, 48, 62, 64, 79, 95, 110, 119, 120, 136, 140, 143, 151, 155, 156, 158};
 
 }  // namespace
 
@@ -35,11 +36,12 @@ Status XidPolicy::validate() const {
     return {};
 }
 
-Severity XidPolicy::severity(int64_t xid) const {
+Severity XidPolicy::severity(int64_t xid, const Gpu& gpu) const {
     const auto in = [xid](const auto& list) { return std::ranges::count(list, xid) > 0; };
     if (in(ignored)) return Severity::None;
     if (in(drain)) return Severity::Drain;
     if (in(fatal) || in(kFatalXids)) return Severity::Fatal;
+    if (gpu.recovery) return Severity::None;  // current_health() follows the driver's verdict
     return in(kInformationalXids) || in(kApplicationXids) ? Severity::None : Severity::Drain;
 }
 

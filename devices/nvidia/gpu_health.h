@@ -28,7 +28,8 @@ struct XidPolicy {
     std::vector<int64_t> ignored, drain, fatal;
 
     Status validate() const;
-    Severity severity(int64_t xid) const;
+    // Returns the lasting effect of the Xid on this GPU.
+    Severity severity(int64_t xid, const Gpu& gpu) const;
 };
 
 // Evaluates the conditions that the driver reports for as long as they last.

@@ -164,14 +164,14 @@ void GpuWatch::apply_faults(const std::vector<GpuFault>& events, GpuScan& scan) 
                 (gpu.mig && event.gpu_instance && gpu.mig->gpu != event.gpu_instance))
                 continue;
             log::warn(kWatchLog, "GPU reported an error", {{"gpu", gpu.uuid}, {"xid", event.xid}});
-            if (event.xid > 0 && policy_.severity(event.xid) != Severity::None)
+            if (event.xid > 0 && policy_.severity(event.xid, gpu) != Severity::None)
                 faults_.add(gpu.uuid, event.xid);
         }
         if (awaits_reset(gpu)) faults_.add(gpu.uuid, FaultStore::kResetRequested);
         for (const int64_t xid : faults_.xids(gpu.uuid))
             if (xid != FaultStore::kResetRequested)
                 entry.recorded.escalate(
-                    {policy_.severity(xid),
+                    {policy_.severity(xid, gpu),
                      fmt::format(
                          "the driver has reported Xid {}; reset the GPU, then run `drover node device clear`",
                          xid)});

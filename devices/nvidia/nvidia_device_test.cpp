@@ -217,6 +217,15 @@ TEST_F(Nvidia, XidsFollowTheirClasses) {
     EXPECT_EQ(states_with({"xid=74", "xid=79", ""}), "ffd");
 }
 
+TEST_F(Nvidia, TheRecoveryActionDecidesForAmbiguousXids) {
+    ASSERT_TRUE(device_.set_config(msgpack({{"drain_xids", sdk::Value::List{74}}})));
+    ASSERT_EQ(states_with({"", "", "", "", ""}), "hhhhh");
+    EXPECT_EQ(states_with({"xid=145 recovery=0", "xid=109 recovery=0", "xid=145 recovery=4",
+                           "xid=74 recovery=0", "xid=109"}),
+              "hhddd");
+    EXPECT_EQ(states_with({"", "", "recovery=0", "recovery=0", ""}), "hhhdd");
+}
+
 TEST_F(Nvidia, XidClassesCanBeOverridden) {
     using List = sdk::Value::List;
     ASSERT_TRUE(device_.set_config(
