@@ -325,7 +325,7 @@ void ClientAgent::Impl::check_gpu_memory_later() {
     gpu_timer_.async_wait([this](const boost::system::error_code& cancelled) {
         if (cancelled) return;
         // The check may fill free GPUs.
-        if (!node_check_->is_running() && gpus_->find_occupied())
+        if (!node_check_->is_running() && gpus_->find_occupied(*node()))
             change_node([this](model::Node& node) { apply_devices(node); });
         if (gpus_->holders().empty()) return check_gpu_memory_later();
         run_on(*pool_, [this] {

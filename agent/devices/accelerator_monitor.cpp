@@ -11,9 +11,18 @@ namespace {
 constexpr int kSamplesUntilOccupied = 3;  // a task's memory is not freed at once
 constexpr int64_t kDisplayMemoryMb = 1024;
 
-bool is_mostly_taken(const model::DeviceUsage& usage) {
-    return usage.total_memory_mb() > 0 &&
-           usage.memory_mb() > std::max(kDisplayMemoryMb, usage.total_memory_mb() / 2);
+bool is_mostly_taken(const model::DeviceStats& stats, bool is_numa_node) {
+    int64_t used_mb = stats.usage().memory_mb();
+    // The kernel manages such memory: it keeps pages after a process has ended, and puts host memory there.
+    if (is_numa_node) {
+        used_mb = 0;
+        const auto& nested = stats.stats().nested();
+        if (const auto processes = nested.find(sdk::kProcessStats); processes != nested.end())
+            for (const auto& [pid, value] : processes->second.attributes())
+                used_mb += value.int_numerator_val();
+    }
+    const int64_t total_mb = stats.usage().total_memory_mb();
+    return total_mb > 0 && used_mb > std::max(kDisplayMemoryMb, total_mb / 2);
 }
 
 }  // namespace
@@ -65,12 +74,17 @@ std::vector<std::string> AcceleratorMonitor::free_gpus(const model::Node& node) 
     return ids;
 }
 
-bool AcceleratorMonitor::find_occupied() {
-    std::set<DeviceKey> mostly_taken;
+bool AcceleratorMonitor::find_occupied(const model::Node& node) {
+    std::set<DeviceKey> numa_nodes, mostly_taken;
+    for (const auto& group : node.node_resources().devices())
+        for (const auto& gpu : group.instances())
+            if (node.attributes().contains("unique.gpu.memory_node." + gpu.locality().pci_bus_id()))
+                numa_nodes.emplace(model::group_name(group), gpu.id());
     for (const auto& group : devices_.stats())
         for (const auto& [id, stats] : group.instance_stats())
-            if (model::is_accelerator(group) && is_mostly_taken(stats.usage()))
-                mostly_taken.emplace(model::group_name(group), id);
+            if (const DeviceKey key(model::group_name(group), id);
+                model::is_accelerator(group) && is_mostly_taken(stats, numa_nodes.contains(key)))
+                mostly_taken.insert(key);
     const auto reported = devices_.reported();
     const std::lock_guard lock(mutex_);
     auto earlier = std::exchange(taken_samples_, {});

@@ -20,7 +20,7 @@ class AcceleratorMonitor {
     std::vector<std::string> free_gpus(const model::Node& node) const;  // healthy, and of the type gpu
 
     // Looks for free GPUs whose memory stays mostly taken. Returns true if the effect of apply() has changed.
-    bool find_occupied();
+    bool find_occupied(const model::Node& node);
     // Marks those GPUs as unhealthy.
     void apply(model::Node& node) const;
     // Returns an event for each task that uses more than its share for the first time. Reads /proc.

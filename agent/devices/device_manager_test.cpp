@@ -30,6 +30,7 @@ class FakeSource : public DeviceSource {
             stats.summary = {int64_t{256}, 1024.0, "MiB", "Memory used"};
             stats.stats.nested["ecc"].values["errors"].value = int64_t{0};
             stats.timestamp_unix_ns = 5;
+            if (adjust_stats) adjust_stats(stats);
         }
         return {group};
     }
@@ -51,6 +52,7 @@ class FakeSource : public DeviceSource {
     }
     std::atomic<int> down = 0;
     std::string error;
+    std::function<void(sdk::DeviceStats&)> adjust_stats;
 
  private:
     std::string name_;
@@ -168,6 +170,31 @@ TEST_F(DeviceManagerTest, AHeldDeviceThatBecomesAnAcceleratorHasAHolder) {
     model::Node node;
     manager_.apply(node);
     EXPECT_TRUE(monitor.free_gpus(node).empty()) << "a node's check passes these to a GPU vendor's tools";
+}
+
+TEST_F(DeviceManagerTest, OnlyProcessesOccupyAGpuThatIsANumaNode) {
+    a_->set({acme()});
+    int64_t process_mb = 0;
+    a_->adjust_stats = [&](sdk::DeviceStats& stats) {
+        stats.memory_used_mb = 90'000;
+        stats.memory_total_mb = 96'000;
+        if (process_mb > 0) stats.stats.nested[sdk::kProcessStats].values["7"].value = process_mb;
+    };
+    model::Node node;
+    AcceleratorMonitor monitor(manager_);
+    const auto is_healthy = [&] {
+        manager_.apply(node);
+        for (int sample = 0; sample < 3; ++sample) monitor.find_occupied(node);
+        monitor.apply(node);
+        return node.node_resources().devices(0).instances(0).healthy();
+    };
+    EXPECT_FALSE(is_healthy());
+    (*node.mutable_attributes())["unique.gpu.memory_node.0000:03:00.0"] = "1";
+    EXPECT_TRUE(is_healthy());
+    process_mb = 500;
+    EXPECT_TRUE(is_healthy());
+    process_mb = 80'000;
+    EXPECT_FALSE(is_healthy());
 }
 
 TEST_F(DeviceManagerTest, ABrokenPartFailsTheTaskOfItsParent) {
