@@ -188,8 +188,11 @@ void GpuWatch::check_uvm(GpuScan& scan) {
         ready = create_uvm_nodes(root_);
     }
     if (ready) return;
-    const auto reason = fmt::format("CUDA needs /dev/nvidia-uvm ({}); run `nvidia-modprobe -u -c=0`",
-                                    ready.error().message());
+    const auto reason =
+        path_exists(root_ + "/dev/nvgpu")
+            ? std::string("Tegra GPUs (Jetson) are not supported; set enabled = false in plugin \"nvidia\"")
+            : fmt::format("CUDA needs /dev/nvidia-uvm ({}); run `nvidia-modprobe -u -c=0`",
+                          ready.error().message());
     for (auto& entry : scan.gpus) entry.current.escalate({Severity::Withhold, reason});
 }
 

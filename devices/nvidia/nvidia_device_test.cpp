@@ -324,6 +324,13 @@ TEST_F(Nvidia, TheUvmNodeIsCreatedOrTheGpuIsWithheld) {
     EXPECT_EQ(node.st_rdev, may_mknod ? makedev(509, 0) : 0);
 }
 
+TEST_F(Nvidia, ATegraGpuIsWithheldAsUnsupported) {
+    put("/dev/nvidiactl", "");
+    put("/dev/nvgpu/igpu0/ctrl", "");
+    EXPECT_EQ(states_with({""}), "d");
+    EXPECT_THAT(first_group().devices[0].health_description, HasSubstr("(Jetson) are not supported"));
+}
+
 TEST_F(Nvidia, CdiNamesFollowDeviceNodesAndSkipStaleEntries) {
     states_with({"", ""});
     put("/etc/cdi/nvidia.yaml",
