@@ -116,18 +116,28 @@ bool needs_loopback_nat(const Endpoint& endpoint) {
            });
 }
 
-Status restore_sysctls(const Ruleset& ruleset) {
-    std::set<std::string> with_loopback_nat;
-    for (const auto& [endpoint, addresses] : ruleset.attachments)
-        if (needs_loopback_nat(endpoint)) with_loopback_nat.insert(endpoint.bridge.name);
-    for (const auto& name : with_loopback_nat) DROVER_CHECK(enable_loopback_nat(name));
-    if (!ruleset.attachments.empty() && get_sysctl("ipv4/ip_forward").value_or("") == "0")
-        log::info("network", "turning IP forwarding back on");
-    for (const auto& bridge : ruleset.bridges)
-        if (std::ranges::any_of(ruleset.attachments,
-                                [&](const auto& one) { return one.endpoint.bridge == bridge; }))
-            DROVER_CHECK(enable_forwarding(bridge.name, !bridge.subnet_ipv6.empty()));
-    return {};
+// Otherwise the host would have a link-local address on a tenant's bridge.
+Status disable_tenant_ipv6(const Bridge& bridge) {
+    const auto setting = "ipv6/conf/" + bridge.name + "/disable_ipv6";
+    return !bridge.tenant.empty() && get_sysctl(setting) ? set_sysctl(setting, "1") : Status();
+}
+
+// Restores the links and sysctls that the bridge's endpoints need. An idle bridge needs none.
+Status restore_bridge(const Bridge& bridge, const std::vector<Attachment>& attachments) {
+    std::vector<std::string> veths;
+    bool loopback_nat = false;
+    for (const auto& [endpoint, addresses] : attachments) {
+        if (endpoint.bridge != bridge) continue;
+        veths.push_back(veth_name(endpoint.id));
+        loopback_nat = loopback_nat || needs_loopback_nat(endpoint);
+    }
+    if (veths.empty()) return {};
+    DROVER_TRY(const auto changed, repair_links(bridge, veths));
+    if (!changed.empty())
+        log::warn("network", "repaired links that another program had changed",
+                  {{"bridge", bridge.name}, {"links", join(changed, " ")}});
+    DROVER_CHECK(disable_tenant_ipv6(bridge));
+    return loopback_nat ? enable_loopback_nat(bridge.name) : Status();
 }
 
 // Not fatal, since published ports work without it.
@@ -140,9 +150,16 @@ void join_firewalld(const std::string& bridge) {
 Status reconcile_all(const HostState& state) {
     DROVER_TRY(const auto ruleset, live_ruleset(state));
     for (const auto& iptables : firewalls(state, ruleset.bridges)) DROVER_CHECK(reconcile(iptables, ruleset));
-    DROVER_CHECK(restore_sysctls(ruleset));
-    for (const auto& bridge : ruleset.bridges) join_firewalld(bridge.name);
-    return state.set_bridges(ruleset.bridges);
+    if (!ruleset.attachments.empty() && get_sysctl("ipv4/ip_forward").value_or("") == "0")
+        log::info("network", "turning IP forwarding back on");
+    Status status;
+    for (const auto& bridge : ruleset.bridges) {
+        auto restored = restore_bridge(bridge, ruleset.attachments).context("repair the bridge " + bridge.name);
+        if (!restored) status = std::move(restored);
+        join_firewalld(bridge.name);
+    }
+    DROVER_CHECK(state.set_bridges(ruleset.bridges));
+    return status;
 }
 
 // When the configured subnet changes, removes the routes to earlier ones that no endpoint uses.
@@ -257,10 +274,7 @@ Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns) {
     const bool known_bridge = std::ranges::count(state.bridges(), bridge) != 0;
     if (!known_bridge) DROVER_CHECK(drop_unused_subnets(state, bridge));
     DROVER_CHECK(create_veth(veth));
-    // Otherwise the host would have a link-local address there.
-    if (const auto setting = "ipv6/conf/" + bridge.name + "/disable_ipv6";
-        !bridge.tenant.empty() && get_sysctl(setting))
-        DROVER_CHECK(set_sysctl(setting, "1"));
+    DROVER_CHECK(disable_tenant_ipv6(bridge));
     DROVER_CHECK(publish(state, attachment, known_bridge));
     return attachment.addresses;
 }

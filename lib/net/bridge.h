@@ -19,8 +19,8 @@ Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns);
 // Undoes a complete or partial attach(). Idempotent, and does not need the namespace.
 Status detach(const std::string& id);
 
-// Restores the rules, sysctls and firewalld zones of all endpoints on the host. Call it periodically. Does
-// nothing if there are no endpoints.
+// Restores the rules, links, sysctls and firewalld zones of all endpoints on the host. Call it periodically.
+// Does nothing if there are no endpoints.
 Status repair_firewall();
 
 // Removes the bridge and its rules, unless it has ports. The last bridge takes all shared state with it.

@@ -12,7 +12,6 @@
 #include "base/files.h"
 #include "base/interfaces.h"
 #include "base/strings.h"
-#include "net/endpoint.h"
 #include "net/netlink.h"
 #include "net/netns.h"
 #include "net/sysctls.h"
@@ -49,7 +48,8 @@ Status bring_up(Netlink& netlink, const std::string& name, bool hairpin = false)
     return netlink.call(request, "bring up " + name);
 }
 
-Status change_address(Netlink& netlink, uint16_t type, uint32_t link, const LinkAddress& address) {
+// Returns false if there was nothing to change.
+Result<bool> change_address(Netlink& netlink, uint16_t type, uint32_t link, const LinkAddress& address) {
     const auto& [ip, subnet] = address;
     const bool add = type == RTM_NEWADDR;
     ifaddrmsg header{};
@@ -61,8 +61,9 @@ Status change_address(Netlink& netlink, uint16_t type, uint32_t link, const Link
     request.put(IFA_LOCAL, ip.bytes);
     request.put(IFA_ADDRESS, ip.bytes);
     if (!ip.v6()) request.put(IFA_BROADCAST, subnet.last().bytes);
-    return netlink.call(request, fmt::format("{} the address {}", add ? "add" : "remove", ip.text()),
-                        add ? EEXIST : EADDRNOTAVAIL);
+    const auto done = netlink.call(request, fmt::format("{} the address {}", add ? "add" : "remove", ip.text()));
+    if (!done && done.error().system_errno() != (add ? EEXIST : EADDRNOTAVAIL)) return done.error();
+    return done.has_value();
 }
 
 Status add_default_route(Netlink& netlink, uint32_t link, const Ip& gateway) {
@@ -77,41 +78,87 @@ Status add_default_route(Netlink& netlink, uint32_t link, const Ip& gateway) {
     return netlink.call(request, "add a default route via " + gateway.text(), EEXIST);
 }
 
-Result<uint32_t> bridge_index(Netlink& netlink, const std::string& name) {
-    NetlinkRequest request(RTM_GETLINK, 0, ifinfomsg{});
-    request.put_string(IFLA_IFNAME, name);
-    bool bridge = false;
-    const auto inspect = [&](std::string_view link) {
-        bridge = find_attribute(link.substr(sizeof(ifinfomsg)), {IFLA_LINKINFO, IFLA_INFO_KIND})
-                     .starts_with("bridge");
-    };
-    DROVER_CHECK(netlink.call(request, "inspect " + name, 0, inspect));
-    if (bridge) return link_index(name);
-    return make_error(Code::FailedPrecondition, "the interface {} is not a bridge; configure another name",
-                      name);
-}
-
-Result<uint32_t> ensure_bridge(Netlink& netlink, const Veth& veth) {
-    NetlinkRequest request(RTM_NEWLINK, kCreate, ifinfomsg{});
-    request.put_string(IFLA_IFNAME, veth.bridge);
-    // Without a MAC address of its own, a bridge changes it as ports come and go.
-    request.put(IFLA_ADDRESS, generated_mac(veth.addresses.front().subnet.gateway()));
-    request.nest(IFLA_LINKINFO, [&] { request.put_string(IFLA_INFO_KIND, "bridge"); });
-    DROVER_CHECK(netlink.call(request, "create the bridge", EEXIST));
-    DROVER_TRY(const auto index, bridge_index(netlink, veth.bridge));
-    DROVER_CHECK(enable_forwarding(veth.bridge, veth.addresses.back().ip.v6()));
-    tune("ipv6", veth.bridge, "accept_dad", "0");
-    for (const auto& [ip, subnet] : veth.addresses)
-        DROVER_CHECK(change_address(netlink, RTM_NEWADDR, index, {subnet.gateway(), subnet}));
-    DROVER_CHECK(bring_up(netlink, veth.bridge));
-    return index;
-}
-
 uint32_t number_at(std::string_view attributes, std::initializer_list<uint16_t> path) {
     const auto bytes = find_attribute(attributes, path);
     uint32_t number = 0;
     if (bytes.size() == sizeof number) std::memcpy(&number, bytes.data(), sizeof number);
     return number;
+}
+
+struct LinkState {
+    uint32_t index = 0;
+    uint32_t master = 0;  // the index of its bridge, or 0
+    bool is_bridge = false;
+    bool up = false;
+    bool hairpin = false;
+};
+
+Result<LinkState> inspect_link(Netlink& netlink, const std::string& name) {
+    NetlinkRequest request(RTM_GETLINK, 0, ifinfomsg{});
+    request.put_string(IFLA_IFNAME, name);
+    LinkState out;
+    const auto parse = [&](std::string_view reply) {
+        ifinfomsg header{};
+        std::memcpy(&header, reply.data(), sizeof header);
+        reply.remove_prefix(sizeof header);
+        out.index = static_cast<uint32_t>(header.ifi_index);
+        out.master = number_at(reply, {IFLA_MASTER});
+        out.is_bridge = find_attribute(reply, {IFLA_LINKINFO, IFLA_INFO_KIND}).starts_with("bridge");
+        out.up = (header.ifi_flags & IFF_UP) != 0;
+        out.hairpin = find_attribute(reply, {IFLA_LINKINFO, IFLA_INFO_SLAVE_DATA, IFLA_BRPORT_MODE}) == "\x01";
+    };
+    DROVER_CHECK(netlink.call(request, "inspect " + name, 0, parse));
+    return out;
+}
+
+Result<LinkState> inspect_bridge(Netlink& netlink, const std::string& name) {
+    DROVER_TRY(const auto link, inspect_link(netlink, name));
+    if (link.is_bridge) return link;
+    return make_error(Code::FailedPrecondition, "the interface {} is not a bridge; configure another name",
+                      name);
+}
+
+struct EnsuredBridge {
+    uint32_t index = 0;
+    bool changed = false;
+};
+
+// `subnets` has an IPv4 subnet, then optionally an IPv6 subnet.
+Result<EnsuredBridge> ensure_bridge(Netlink& netlink, const std::string& name, const std::vector<Subnet>& subnets) {
+    NetlinkRequest request(RTM_NEWLINK, kCreate, ifinfomsg{});
+    request.put_string(IFLA_IFNAME, name);
+    // Without a MAC address of its own, a bridge changes it as ports come and go.
+    request.put(IFLA_ADDRESS, generated_mac(subnets.front().gateway()));
+    request.nest(IFLA_LINKINFO, [&] { request.put_string(IFLA_INFO_KIND, "bridge"); });
+    DROVER_CHECK(netlink.call(request, "create the bridge", EEXIST));
+    DROVER_TRY(const auto link, inspect_bridge(netlink, name));
+    DROVER_CHECK(enable_forwarding(name, subnets.back().network.v6()));
+    tune("ipv6", name, "accept_dad", "0");
+    bool changed = !link.up;
+    for (const auto& subnet : subnets) {
+        DROVER_TRY(const bool added, change_address(netlink, RTM_NEWADDR, link.index, {subnet.gateway(), subnet}));
+        changed = changed || added;
+        if (!added || !link.up || !subnet.network.v6()) continue;
+        // Forwarded packets need a link-local address for neighbour discovery. If that was removed too, the
+        // kernel generates a new one only when the link comes up.
+        const auto local = Subnet::parse("fe80::/64").value_or(Subnet());
+        DROVER_CHECK(change_address(netlink, RTM_NEWADDR, link.index, {local.gateway(), local}));
+    }
+    if (!link.up) DROVER_CHECK(bring_up(netlink, name));
+    return EnsuredBridge{link.index, changed};
+}
+
+// Returns false if there was nothing to change.
+Result<bool> reconnect_veth(Netlink& netlink, const std::string& name, uint32_t bridge, bool hairpin) {
+    DROVER_TRY(const auto link, inspect_link(netlink, name));
+    if (link.master == bridge && link.up && (link.hairpin || !hairpin)) return false;
+    NetlinkRequest request(RTM_NEWLINK, 0, ifinfomsg{});
+    request.put_string(IFLA_IFNAME, name);
+    request.put_number(IFLA_MASTER, bridge);
+    DROVER_CHECK(netlink.call(request, "attach " + name));
+    // A second request, because the kernel applies a port's settings before it changes the master.
+    DROVER_CHECK(bring_up(netlink, name, hairpin));
+    return true;
 }
 
 Result<uint32_t> route_mtu(Netlink& netlink, const Ip& destination) {
@@ -154,11 +201,13 @@ Status configure_interface(const Veth& veth) {
 
 }  // namespace
 
-Status create_veth(const Veth& veth) {
+Status create_host_links(const Veth& veth) {
     const UniqueFd netns(::open(veth.netns.c_str(), O_RDONLY | O_CLOEXEC));
     if (!netns) return Error::from_errno("open " + veth.netns);
     DROVER_TRY(auto netlink, Netlink::open(NETLINK_ROUTE));
-    DROVER_TRY(const auto bridge, ensure_bridge(netlink, veth));
+    std::vector<Subnet> subnets;
+    std::ranges::transform(veth.addresses, std::back_inserter(subnets), &LinkAddress::subnet);
+    DROVER_TRY(const auto bridge, ensure_bridge(netlink, veth.bridge, subnets));
     NetlinkRequest request(RTM_NEWLINK, kCreate, ifinfomsg{});
     // By default the kernel allocates a queue per CPU, and then waits for RCU to drop all but one.
     const auto describe = [&](const std::string& name) {
@@ -174,7 +223,7 @@ Status create_veth(const Veth& veth) {
         request.put_number(IFLA_NET_NS_FD, netns.get());
     };
     describe(veth.name);
-    request.put_number(IFLA_MASTER, bridge);
+    request.put_number(IFLA_MASTER, bridge.index);
     request.nest(IFLA_LINKINFO, [&] {
         request.put_string(IFLA_INFO_KIND, "veth");
         request.nest(IFLA_INFO_DATA, [&] { request.nest(VETH_INFO_PEER, describe_peer); });
@@ -184,8 +233,30 @@ Status create_veth(const Veth& veth) {
         return Error(Code::ResourceExhausted, "the bridge has reached the kernel's limit of 1023 ports");
     DROVER_CHECK(created);
     tune("ipv6", veth.name, "disable_ipv6", "1");
-    DROVER_CHECK(bring_up(netlink, veth.name, veth.hairpin));
+    return bring_up(netlink, veth.name, veth.hairpin);
+}
+
+Status create_veth(const Veth& veth) {
+    DROVER_CHECK(create_host_links(veth));
     return run_in_netns(veth.netns, [&] { return configure_interface(veth); });
+}
+
+Result<std::vector<std::string>> repair_links(const Bridge& bridge, const std::vector<std::string>& veths) {
+    std::vector<Subnet> subnets;
+    for (const auto& text : {bridge.subnet, bridge.subnet_ipv6})
+        if (const auto subnet = Subnet::parse(text)) subnets.push_back(*subnet);
+    if (subnets.empty()) return make_error(Code::InvalidArgument, "expected a subnet, found {:?}", bridge.subnet);
+    DROVER_TRY(auto netlink, Netlink::open(NETLINK_ROUTE));
+    DROVER_TRY(const auto ensured, ensure_bridge(netlink, bridge.name, subnets));
+    std::vector<std::string> changed;
+    if (ensured.changed) changed.push_back(bridge.name);
+    for (const auto& name : veths) {
+        const auto reconnected = reconnect_veth(netlink, name, ensured.index, bridge.hairpin);
+        // A veth pair can disappear with its namespace at any time.
+        if (!reconnected && link_exists(name)) return reconnected.error();
+        if (reconnected.value_or(false)) changed.push_back(name);
+    }
+    return changed;
 }
 
 Status delete_link(const std::string& name) {
@@ -224,23 +295,23 @@ Result<std::vector<Ip>> local_addresses(bool v6) {
 Status remove_other_gateways(const std::string& name, const std::vector<Subnet>& keep) {
     if (!link_exists(name)) return {};
     DROVER_TRY(auto netlink, Netlink::open(NETLINK_ROUTE));
-    DROVER_TRY(const auto index, bridge_index(netlink, name));
+    DROVER_TRY(const auto link, inspect_bridge(netlink, name));
     DROVER_TRY(const auto addresses, interface_addresses());
     for (const auto& address : addresses) {
         const auto subnet = Subnet::parse(fmt::format("{}/{}", address.ip, address.prefix));
         if (address.interface != name || address.v6() || !subnet || subnet->gateway().text() != address.ip)
             continue;
         if (std::ranges::count(keep, *subnet) == 0)
-            DROVER_CHECK(change_address(netlink, RTM_DELADDR, index, {subnet->gateway(), *subnet}));
+            DROVER_CHECK(change_address(netlink, RTM_DELADDR, link.index, {subnet->gateway(), *subnet}));
     }
     return {};
 }
 
 Result<bool> has_ports(const std::string& bridge) {
     DROVER_TRY(auto netlink, Netlink::open(NETLINK_ROUTE));
-    DROVER_TRY(const auto index, bridge_index(netlink, bridge));
+    DROVER_TRY(const auto link, inspect_bridge(netlink, bridge));
     NetlinkRequest request(RTM_GETLINK, NLM_F_DUMP, ifinfomsg{});
-    request.put_number(IFLA_MASTER, index);
+    request.put_number(IFLA_MASTER, link.index);
     bool found = false;
     DROVER_CHECK(
         netlink.call(request, "list the ports of " + bridge, 0, [&](std::string_view) { found = true; }));

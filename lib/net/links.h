@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "net/endpoint.h"
 #include "net/ip.h"
 
 namespace drover::net {
@@ -28,6 +29,11 @@ struct Veth {
 
 // Connects the namespace to the bridge. Creates the bridge if needed, and makes it the subnets' gateway.
 Status create_veth(const Veth& veth);
+// Does the host's part of create_veth(), and leaves the other end of the pair unconfigured.
+Status create_host_links(const Veth& veth);
+// Creates the bridge if it is missing, and restores its addresses, forwarding and up state. Then reconnects
+// those of `veths` that exist. Returns the names of the links that it changed.
+Result<std::vector<std::string>> repair_links(const Bridge& bridge, const std::vector<std::string>& veths);
 // Succeeds if there is no such link.
 Status delete_link(const std::string& name);
 bool link_exists(const std::string& name);

@@ -151,6 +151,35 @@ TEST_F(TaskNetworkTest, LostSysctlsAreRestored) {
     EXPECT_EQ(shell("cat " + files), "1\n1\n");
 }
 
+TEST_F(TaskNetworkTest, DamagedLinksAreRepaired) {
+    bridge_.subnet_ipv6 = "fd00:5::/64";
+    create("a", {{"", 80, 80}});
+    const auto veth = veth_name("a");
+    for (const std::string& damage : std::vector<std::string>{
+             "ip address flush dev test0", "ip link set test0 down", "ip link delete test0",
+             "ip link set " + veth + " nomaster", "ip link set " + veth + " down",
+             "ip link set " + veth + " type bridge_slave hairpin off"}) {
+        SCOPED_TRACE(damage);
+        ASSERT_EQ(shell(damage), "");
+        EXPECT_TRUE(repair_firewall());
+        EXPECT_EQ(shell("ip -o address show dev test0 up scope global | awk '{print $4}'"),
+                  "10.5.0.1/29\nfd00:5::1/64\n");
+        EXPECT_EQ(shell("ip -d link show master test0 up | grep -o 'hairpin on'"), "hairpin on\n");
+        EXPECT_EQ(shell("until ip address show dev test0 | grep -q fe80; do sleep 0.05; done; "
+                        "cat /proc/sys/net/ipv4/conf/test0/route_localnet"),
+                  "1\n");
+    }
+    EXPECT_EQ(repair_links(bridge_, {veth, "gone"}).value().size(), 0u);
+}
+
+TEST_F(TaskNetworkTest, AMissingBridgeDoesNotKeepOthersFromBeingCreated) {
+    create("a", {{"", 80, 80}});
+    ASSERT_EQ(shell("ip link delete test0"), "");
+    bridge_ = {"test1", "10.6.0.0/29", "", true, false};
+    EXPECT_EQ(create("b"), "10.6.0.2");
+    EXPECT_TRUE(has_ports("test0").value_or(false));
+}
+
 TEST_F(TaskNetworkTest, Ipv6ForwardingKeepsRouterAdvertisementsOnTheUplink) {
     ASSERT_EQ(shell("ip link add out0 up type bridge"), "");
     bridge_.subnet_ipv6 = "fd00:5::/64";
