@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME net DEPS base crypto LIBS ${DROVER_LIBMNL} nlohmann_json::nlohmann_json
   SRCS
+    admin_chain.cpp
     bridge.cpp
     conntrack.cpp
     firewall.cpp

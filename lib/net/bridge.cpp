@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "net/admin_chain.h"
 #include "net/conntrack.h"
 #include "net/firewall.h"
 #include "net/firewalld.h"
@@ -98,8 +99,11 @@ void reset_flows(const std::vector<PortMapping>& ports, bool v6, const std::stri
                   {{"error", done.error().message()}});
 }
 
-Status reconcile(const Iptables& iptables, const Ruleset& ruleset) {
-    if (rules_match(iptables, ruleset)) return {};
+Status reconcile(const HostState& state, const Iptables& iptables, const Ruleset& ruleset) {
+    // In this order, the flush that causes a rebuild cannot come after the operator's chain was checked.
+    const bool intact = rules_match(iptables, ruleset);
+    DROVER_CHECK(preserve_admin_chain(state, iptables, ruleset.bridges));
+    if (intact) return {};
     DROVER_CHECK(replace_rules(iptables, ruleset));
     std::vector<PortMapping> ports;
     for (const auto& [endpoint, addresses] : ruleset.attachments)
@@ -149,13 +153,19 @@ void join_firewalld(const std::string& bridge) {
 
 Status reconcile_all(const HostState& state) {
     DROVER_TRY(const auto ruleset, live_ruleset(state));
-    for (const auto& iptables : firewalls(state, ruleset.bridges)) DROVER_CHECK(reconcile(iptables, ruleset));
+    Status status;
+    for (const auto& iptables : firewalls(state, ruleset.bridges)) {
+        auto reconciled = reconcile(state, iptables, ruleset);
+        if (reconciled) continue;
+        // After any other error, the rules that make forwarding safe may be missing.
+        if (!ports_withheld(reconciled)) return reconciled;
+        if (status) status = std::move(reconciled);
+    }
     if (!ruleset.attachments.empty() && get_sysctl("ipv4/ip_forward").value_or("") == "0")
         log::info("network", "turning IP forwarding back on");
-    Status status;
     for (const auto& bridge : ruleset.bridges) {
         auto restored = restore_bridge(bridge, ruleset.attachments).context("repair the bridge " + bridge.name);
-        if (!restored) status = std::move(restored);
+        if (status) status = std::move(restored);
         join_firewalld(bridge.name);
     }
     DROVER_CHECK(state.set_bridges(ruleset.bridges));
@@ -193,7 +203,8 @@ Status purge_rules(const HostState& state, const Iptables& iptables, const std::
     if (!installed) return {};
     DROVER_TRY(auto ruleset, live_ruleset(state));
     std::erase_if(ruleset.attachments, [&](const Attachment& other) { return other.endpoint.id == id; });
-    return reconcile(iptables, ruleset);
+    const auto reconciled = reconcile(state, iptables, ruleset);
+    return ports_withheld(reconciled) ? Status() : reconciled;
 }
 
 Result<std::optional<Attachment>> unpublish(const std::string& id) {
@@ -286,7 +297,7 @@ Status detach(const std::string& id) {
 }
 
 Status repair_firewall() {
-    if (::geteuid() != 0 || !HostState::has_attachments()) return {};
+    if (::geteuid() != 0 || (!HostState::has_attachments() && !HostState::has_admin_rules())) return {};
     DROVER_TRY(const auto state, HostState::lock());
     return reconcile_all(state);
 }
@@ -303,7 +314,14 @@ Status remove_idle_bridge(const std::string& name) {
     for (const bool v6 : {false, true}) {
         const Iptables iptables{v6, state.lock_fd()};
         if (!has_rules(iptables).value_or(false)) continue;
-        DROVER_CHECK(ruleset.bridges.empty() ? delete_rules(iptables) : replace_rules(iptables, ruleset));
+        if (ruleset.bridges.empty()) {
+            DROVER_CHECK(delete_rules(iptables));
+            continue;
+        }
+        auto preserved = preserve_admin_chain(state, iptables, ruleset.bridges);
+        if (ports_withheld(preserved)) continue;
+        if (!preserved) return preserved;
+        DROVER_CHECK(replace_rules(iptables, ruleset));
     }
     if (!ruleset.bridges.empty()) return state.set_bridges(ruleset.bridges);
     DROVER_CHECK(remove_lease_directory());

@@ -20,7 +20,8 @@ Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns);
 Status detach(const std::string& id);
 
 // Restores the rules, links, sysctls and firewalld zones of all endpoints on the host. Call it periodically.
-// Does nothing if there are no endpoints.
+// Does nothing if there are neither endpoints nor recorded rules of the operator's. If those rules were lost
+// and cannot be restored, no port is published, and this and attach() return an error with the remedy.
 Status repair_firewall();
 
 // Removes the bridge and its rules, unless it has ports. The last bridge takes all shared state with it.

@@ -147,8 +147,12 @@ std::vector<Chain> own_chains(bool v6, Features features) {
     return out;
 }
 
+Rules admin_chain_rules() {
+    return {{"filter", "DROVER-FORWARD", fmt::format("-j {}", kAdminChain)}, {"filter", "DROVER-FORWARD", kAdminMarker}};
+}
+
 Rules bridge_rules(const std::vector<Bridge>& bridges, bool v6) {
-    Rules out = {{"filter", "DROVER-FORWARD", fmt::format("-j {}", kAdminChain)}};
+    Rules out;
     Rules drops;  // after all ACCEPT rules, so that endpoints of different bridges reach each other
     for (const auto& bridge : bridges) {
         const auto& name = bridge.name;
@@ -207,7 +211,8 @@ Rules port_rules(const Attachment& attachment, bool v6) {
 }
 
 Rules shared_rules(const Ruleset& ruleset, bool v6) {
-    Rules out = bridge_rules(ruleset.bridges, v6);
+    Rules out = ruleset.calls_admin_chain ? admin_chain_rules() : Rules();
+    std::ranges::copy(bridge_rules(ruleset.bridges, v6), std::back_inserter(out));
     for (int i = 0; i < kPortChains; ++i) out.push_back(port_chain_jump(i));
     return out;
 }
@@ -241,6 +246,7 @@ std::vector<DnatRule> published_ports(std::string_view listing) {
 Status add_rules(const Iptables& iptables, const Attachment& attachment) {
     Script script;
     script.add("-C", hook_rules(iptables.v6, features_of({attachment.endpoint.bridge})));
+    script.add("-C", admin_chain_rules());
     script.add("-C", bridge_rules({attachment.endpoint.bridge}, iptables.v6));
     for (const auto& port : attachment.endpoint.ports) script.add("-C", {port_chain_jump(port.host_port)});
     script.add("-A", port_rules(attachment, iptables.v6));
@@ -274,10 +280,6 @@ bool rules_match(const Iptables& iptables, const Ruleset& ruleset) {
 }
 
 Status replace_rules(const Iptables& iptables, const Ruleset& ruleset) {
-    // Creating the chain also fails if it exists.
-    if (const auto created = iptables.run("filter", {"-N", kAdminChain});
-        !created && !iptables.run("filter", {"-S", kAdminChain}))
-        return created.error();
     const auto features = features_of(ruleset.bridges);
     Script script;
     for (const auto& chain : own_chains(iptables.v6, features)) script.reset_chain(chain.table, chain.name);

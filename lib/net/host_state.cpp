@@ -34,6 +34,11 @@ namespace {
 constexpr size_t kVethNameSize = IFNAMSIZ - 1;
 constexpr const char* kBridgesFile = "bridges";
 
+// The file exists only if there are rules.
+const char* admin_rules_file(bool v6) {
+    return v6 ? "admin-rules-ipv6" : "admin-rules-ipv4";
+}
+
 // Agents in different network namespaces have separate firewalls, but may share /run.
 Result<std::string> state_directory() {
     struct stat netns {};
@@ -78,6 +83,11 @@ Result<HostState> HostState::lock() {
 bool HostState::has_attachments() {
     const auto names = list_dir(state_directory().value_or(""));
     return names && std::ranges::any_of(*names, is_attachment_file);
+}
+
+bool HostState::has_admin_rules() {
+    const auto dir = state_directory();
+    return dir && (path_exists(join_path(*dir, admin_rules_file(false))) || path_exists(join_path(*dir, admin_rules_file(true))));
 }
 
 std::optional<Attachment> HostState::find(const std::string& id) const {
@@ -137,6 +147,17 @@ std::vector<Bridge> HostState::bridges() const {
 
 Status HostState::set_bridges(const std::vector<Bridge>& bridges) const {
     return replace_file(dir_, kBridgesFile, dump_json_or_throw(nlohmann::json(bridges)));
+}
+
+Result<std::string> HostState::admin_rules(bool v6) const {
+    auto rules = read_file(join_path(dir_, admin_rules_file(v6)));
+    if (!rules && rules.error().code() == Code::NotFound) return std::string();
+    return rules;
+}
+
+Status HostState::set_admin_rules(bool v6, std::string_view rules) const {
+    const char* const name = admin_rules_file(v6);
+    return rules.empty() ? remove_tree(join_path(dir_, name)) : replace_file(dir_, name, rules);
 }
 
 }  // namespace drover::net

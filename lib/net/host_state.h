@@ -22,8 +22,9 @@ std::string veth_name(const std::string& id);
 class HostState {
  public:
     static Result<HostState> lock();
-    // Does not lock or create anything.
+    // These two do not lock or create anything.
     static bool has_attachments();
+    static bool has_admin_rules();
     int lock_fd() const { return lock_.fd(); }
 
     std::optional<Attachment> find(const std::string& id) const;
@@ -37,6 +38,10 @@ class HostState {
     // The bridges whose firewall rules have been installed.
     std::vector<Bridge> bridges() const;
     Status set_bridges(const std::vector<Bridge>& bridges) const;
+
+    // The operator's firewall rules for one IP version, as last seen. Empty if there were none.
+    Result<std::string> admin_rules(bool v6) const;
+    Status set_admin_rules(bool v6, std::string_view rules) const;
 
  private:
     HostState(std::string dir, DirectoryLock held) : dir_(std::move(dir)), lock_(std::move(held)) {}

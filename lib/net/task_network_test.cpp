@@ -44,6 +44,10 @@ class TaskNetworkTest : public ::testing::Test {
             "iptables-save | sed -n /to-destination/p; ip -o link show type veth; "
             "find /run -name 'veth*' -o -name '10.*' -o -name 'net*'");
     }
+    // Returns the operator's rules, and the number of rules that publish ports.
+    static std::string exposure(const std::string& iptables = "iptables") {
+        return shell(iptables + "-save 2>/dev/null | awk '/^-A NOMAD-ADMIN/; /to-destination/ {n++} END {print n + 0}'");
+    }
 
     Bridge bridge_{"test0", "10.5.0.0/29", "", true, false};
 };
@@ -178,6 +182,61 @@ TEST_F(TaskNetworkTest, AMissingBridgeDoesNotKeepOthersFromBeingCreated) {
     bridge_ = {"test1", "10.6.0.0/29", "", true, false};
     EXPECT_EQ(create("b"), "10.6.0.2");
     EXPECT_TRUE(has_ports("test0").value_or(false));
+}
+
+TEST_F(TaskNetworkTest, AFlushDoesNotOpenAPortThatTheOperatorClosed) {
+    bridge_.subnet_ipv6 = "fd00:5::/64";
+    create("a", {{"", 80, 80}});
+    ASSERT_EQ(shell("exec 2>/dev/null; iptables -A NOMAD-ADMIN -s 10.9.0.2 -j DROP; ip6tables -A NOMAD-ADMIN -j DROP"), "");
+    ASSERT_TRUE(repair_firewall());
+    // The last leaves what an older version does when it rebuilds the rules.
+    for (const std::string flush : {"$p -F; $p -X; $p -t nat -F", "$p -F", "$p -F NOMAD-ADMIN; $p -D DROVER-FORWARD 2"}) {
+        SCOPED_TRACE(flush);
+        ASSERT_EQ(shell("for p in iptables ip6tables; do " + flush + "; done"), "");
+        EXPECT_TRUE(repair_firewall());
+        EXPECT_EQ(exposure(), "-A NOMAD-ADMIN -s 10.9.0.2/32 -j DROP\n2\n");
+        EXPECT_EQ(exposure("ip6tables"), "-A NOMAD-ADMIN -j DROP\n2\n");
+    }
+
+    // A new endpoint restores the rules too, but not those that the operator has deleted.
+    ASSERT_EQ(shell("iptables -F NOMAD-ADMIN"), "");
+    EXPECT_TRUE(repair_firewall());
+    ASSERT_EQ(shell("iptables -F; ip6tables -F"), "");
+    EXPECT_EQ(create("b"), "10.5.0.3");
+    EXPECT_EQ(exposure(), "2\n");
+    EXPECT_EQ(exposure("ip6tables"), "-A NOMAD-ADMIN -j DROP\n2\n");
+}
+
+TEST_F(TaskNetworkTest, PortsStayClosedWhileTheOperatorsRulesCannotBeRestored) {
+    create("a", {{"", 80, 80}});
+    for (const char* flush : {"iptables -F; iptables -X", "iptables -F"}) {
+        SCOPED_TRACE(flush);
+        ASSERT_EQ(shell("iptables -N OWN; iptables -A OWN -j DROP; iptables -A NOMAD-ADMIN -j OWN"), "");
+        ASSERT_TRUE(repair_firewall());
+        ASSERT_EQ(shell(flush), "");
+        const auto repaired = repair_firewall();
+        ASSERT_FALSE(repaired);
+        const auto& message = repaired.error().message();
+        EXPECT_NE(message.find("OWN"), std::string::npos) << message;
+        EXPECT_NE(message.find("`iptables -N NOMAD-ADMIN`"), std::string::npos) << message;
+        EXPECT_EQ(create("b", {{"", 81, 81}}), message);
+        EXPECT_FALSE(HostState::lock().value().find("b"));
+        EXPECT_EQ(exposure(), "0\n");
+
+        ASSERT_EQ(shell("iptables -N NOMAD-ADMIN"), "");
+        EXPECT_TRUE(repair_firewall());
+        EXPECT_EQ(exposure(), "2\n");
+    }
+}
+
+TEST_F(TaskNetworkTest, TheOperatorsRulesAreRestoredWithoutEndpoints) {
+    create("a");
+    ASSERT_EQ(shell("iptables -A NOMAD-ADMIN -j DROP"), "");
+    ASSERT_TRUE(repair_firewall());
+    ASSERT_TRUE(remove_task_network("/run/a"));
+    ASSERT_EQ(shell("iptables -F; iptables -X"), "");
+    EXPECT_TRUE(repair_firewall());
+    EXPECT_EQ(exposure(), "-A NOMAD-ADMIN -j DROP\n0\n");
 }
 
 TEST_F(TaskNetworkTest, Ipv6ForwardingKeepsRouterAdvertisementsOnTheUplink) {

@@ -212,7 +212,17 @@ class NftBackend(unittest.TestCase):
         self.connect(HOST, "10.99.0.1", 8007, web)
         self.assertRaises(ConnectionRefusedError, self.connect, PEER, "10.99.0.1", 8007, web)
         self.assertEqual(shell("iptables -w -S FORWARD").count("DROVER"), 1)
-        shell("iptables -w -F NOMAD-ADMIN; iptables -w -D FORWARD 1")
+
+        # It has recorded them, so they return after a flush. So do the links.
+        wait_for("the record", lambda: "REJECT" in shell("cat /run/drover-net/*/admin-rules-ipv4 || :"))
+        self.agent.kill9()
+        shell(FLUSH + "; ip link delete nomad")
+        self.agent.start()
+        wait_for("the links", lambda: shell("ip -o link show master nomad || :").count("state UP") == 2)
+        self.assertRaises(ConnectionRefusedError, self.connect, PEER, "10.99.0.1", 8007, web)
+        for source, host in ((HOST, "10.99.0.1"), (PEER, "fd00:99::1")):
+            self.connect(source, host, 8007, web)
+        shell("iptables -w -F NOMAD-ADMIN")
 
     def test_intact_rules_are_not_rebuilt(self) -> None:
         self.start("web", 8009)
