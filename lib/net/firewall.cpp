@@ -217,6 +217,12 @@ Rules shared_rules(const Ruleset& ruleset, bool v6) {
     return out;
 }
 
+void fill_own_chains(Script& script, const Ruleset& ruleset, bool v6) {
+    for (const auto& chain : own_chains(v6, features_of(ruleset.bridges))) script.reset_chain(chain.table, chain.name);
+    script.add("-A", shared_rules(ruleset, v6));
+    for (const auto& attachment : ruleset.attachments) script.add("-A", port_rules(attachment, v6));
+}
+
 // Inserts filter rules first, ahead of a firewall's final REJECT. If CNI's jump exists, ours goes next to it,
 // so that rules which the operator has put ahead of it still apply. NAT rules go last, as CNI's do.
 std::string hook_command(const Iptables& iptables, const Rule& hook) {
@@ -280,19 +286,24 @@ bool rules_match(const Iptables& iptables, const Ruleset& ruleset) {
 }
 
 Status replace_rules(const Iptables& iptables, const Ruleset& ruleset) {
-    const auto features = features_of(ruleset.bridges);
     Script script;
-    for (const auto& chain : own_chains(iptables.v6, features)) script.reset_chain(chain.table, chain.name);
-    script.add("-A", shared_rules(ruleset, iptables.v6));
-    for (const auto& attachment : ruleset.attachments) script.add("-A", port_rules(attachment, iptables.v6));
+    fill_own_chains(script, ruleset, iptables.v6);
     DROVER_CHECK(iptables.restore(script.text()));
     Script hooks;
-    for (const auto& hook : hook_rules(iptables.v6, features)) {
+    for (const auto& hook : hook_rules(iptables.v6, features_of(ruleset.bridges))) {
         const auto check = split(fmt::format("-C {} {}", hook.chain, hook.text), ' ');
         DROVER_TRY(const bool present, exists(iptables.run(hook.table, check)));
         if (!present) hooks.line(hook.table, hook_command(iptables, hook));
     }
     return iptables.restore(hooks.text());
+}
+
+Status install_rules(const Iptables& iptables, const Ruleset& ruleset) {
+    Script script;
+    script.reset_chain("filter", kAdminChain);
+    fill_own_chains(script, ruleset, iptables.v6);
+    script.add("-A", hook_rules(iptables.v6, features_of(ruleset.bridges)));
+    return iptables.restore(script.text());
 }
 
 Status delete_rules(const Iptables& iptables) {

@@ -27,6 +27,8 @@ Result<bool> has_rules(const Iptables& iptables);
 bool rules_match(const Iptables& iptables, const Ruleset& ruleset);
 // Replaces the contents of drover's chains, and adds any missing jumps to them. Does not create kAdminChain.
 Status replace_rules(const Iptables& iptables, const Ruleset& ruleset);
+// Installs the rules and kAdminChain with one process, in a network namespace that has no rules yet.
+Status install_rules(const Iptables& iptables, const Ruleset& ruleset);
 // Deletes drover's chains and the jumps to them. The operator's chain stays unless it is empty and unused.
 Status delete_rules(const Iptables& iptables);
 

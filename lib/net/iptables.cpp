@@ -22,7 +22,10 @@ Result<std::string> run_tool(const std::string& name, std::vector<std::string> c
                run_command(command, {.timeout_ns = 30 * kSecond, .input = input, .inherited_fd = lock_fd}));
     if (done.exit_code == 0) return std::move(done.output);
     const bool missing = done.exit_code == kNoSuchRule || done.exit_code == kNoSuchTable;
-    return make_error(missing ? Code::NotFound : Code::Unknown, "{} exited with {}: {}", name, done.exit_code,
+    // A timeout has the same exit code as a missing kernel module.
+    const bool timed_out = done.error_output.find("holding the xtables lock") != std::string::npos;
+    const Code other = timed_out ? Code::DeadlineExceeded : Code::Unknown;
+    return make_error(missing ? Code::NotFound : other, "{} exited with {}: {}", name, done.exit_code,
                       trim(done.both()));
 }
 

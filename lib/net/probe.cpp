@@ -2,12 +2,18 @@
 #include "net/probe.h"
 
 #include <netinet/in.h>
+#include <sched.h>
 #include <unistd.h>
 
 #include <cstring>
+#include <thread>
 
+#include "base/distribution.h"
 #include "base/fd.h"
+#include "base/search_path.h"
+#include "base/strings.h"
 #include "net/bridge.h"
+#include "net/firewall.h"
 #include "net/host_state.h"
 #include "net/links.h"
 #include "net/netns.h"
@@ -70,7 +76,62 @@ Result<ProbeResult> run_probe(const Probe& probe, const Bridge& bridge) {
                        try_connection(probe.peer_netns, host, probe.task_netns)};
 }
 
+Error with_remedy(Error error, std::string_view remedy) {
+    auto message = fmt::format("{}; {}", replace_all(error.message(), "\n", " "), remedy);
+    return std::move(error).with_message(std::move(message));
+}
+
+Status try_rules(const Attachment& attachment, bool v6) {
+    const std::string program = v6 ? "ip6tables" : "iptables";
+    for (const auto& name : {program, program + "-restore"})
+        if (!find_program(name, kDefaultPath))
+            return make_error(Code::NotFound, "{} is not installed ({})", name, install_hint("iptables"));
+    auto installed = install_rules({v6}, {{attachment.endpoint.bridge}, {attachment}});
+    if (installed) return {};
+    auto error = std::move(installed).error().context("install the firewall rules");
+    // Other codes mean that iptables did not run to its end.
+    if (error.code() != Code::NotFound && error.code() != Code::Unknown) return error;
+    return with_remedy(std::move(error),
+                       "install the kernel's iptables modules (on RHEL 10, the package kernel-modules-extra), or "
+                       "select the other backend with `update-alternatives --config iptables`");
+}
+
+// Moves the calling thread into a new network namespace, which also has sysctls of its own.
+Status run_bridge_trial(const Bridge& bridge) {
+    constexpr const char* kNeedsPrivileges = "run the agent as root, and start a container with `--privileged`";
+    if (::unshare(CLONE_NEWNET) != 0) {
+        auto error = Error::from_errno("create a network namespace");
+        return error.system_errno() == EPERM ? with_remedy(std::move(error), kNeedsPrivileges) : error;
+    }
+    Attachment attachment{{bridge, "trial", "", {{"", kProbePort, kProbePort}}}, {}};
+    Veth veth{veth_name(attachment.endpoint.id), bridge.name, bridge.hairpin, "/proc/thread-self/ns/net", "", {}};
+    for (const auto& text : {bridge.subnet, bridge.subnet_ipv6}) {
+        const auto subnet = Subnet::parse(text);
+        if (!subnet) continue;
+        const Ip ip = subnet->gateway().next();
+        (ip.v6() ? attachment.addresses.ipv6 : attachment.addresses.ipv4) = ip.text();
+        veth.addresses.push_back({ip, *subnet});
+    }
+    if (auto created = create_host_links(veth); !created) {
+        const int number = created.error().system_errno();
+        if (number == EOPNOTSUPP)
+            return with_remedy(std::move(created).error(), "load the kernel's modules with `modprobe -a bridge veth`");
+        if (number == EPERM || number == EROFS) return with_remedy(std::move(created).error(), kNeedsPrivileges);
+        return created;
+    }
+    for (const auto& address : veth.addresses) DROVER_CHECK(try_rules(attachment, address.ip.v6()));
+    return {};
+}
+
 }  // namespace
+
+Status try_bridge(const Bridge& bridge) {
+    DROVER_CHECK(validate(bridge));
+    Status status;
+    // The namespace and its contents disappear with the thread.
+    std::thread([&] { status = run_bridge_trial(bridge); }).join();
+    return status;
+}
 
 Result<ProbeResult> probe_bridge(Bridge bridge, const std::string& dir) {
     const Probe probe{fmt::format("probe-{}", ::getpid()), dir + "/task-netns", dir + "/peer-netns",

@@ -15,6 +15,7 @@
 #include "net/bridge.h"
 #include "net/host_state.h"
 #include "net/links.h"
+#include "net/probe.h"
 #include "tests/support/privileges.h"
 
 namespace drover::net {
@@ -245,6 +246,33 @@ TEST_F(TaskNetworkTest, Ipv6ForwardingKeepsRouterAdvertisementsOnTheUplink) {
     EXPECT_EQ(create("a", {{"fd00::1", 80, 80}}), "10.5.0.2");
     EXPECT_EQ(shell("cd /proc/sys/net/ipv6/conf; cat out0/forwarding out0/accept_ra test0/accept_ra"),
               "1\n2\n0\n");
+}
+
+TEST_F(TaskNetworkTest, ATrialChangesNothingOnTheHost) {
+    bridge_.subnet_ipv6 = "fd00:5::/64";
+    bridge_.resolver = "127.0.0.1";
+    const std::string host =
+        "ip link; iptables-save | sed '/^#/d'; find /run -mindepth 1 ! -name xtables.lock; "
+        "cat /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding";
+    const auto before = shell(host);
+    const auto tried = try_bridge(bridge_);
+    EXPECT_TRUE(tried) << tried.error().message();
+    EXPECT_EQ(shell(host), before);
+}
+
+TEST_F(TaskNetworkTest, ATrialTellsMissingModulesFromATimeout) {
+    ASSERT_EQ(::mount("tmpfs", "/usr/local/sbin", "tmpfs", 0, nullptr), 0);
+    const auto fail_with = [&](const std::string& output) {
+        EXPECT_TRUE(write_file("/usr/local/sbin/iptables-restore", "#!/bin/sh\necho '" + output + "' >&2; exit 4\n", 0755));
+        const auto tried = try_bridge(bridge_);
+        return tried ? Error() : tried.error();
+    };
+    const auto error = fail_with("Extension addrtype revision 0 not supported");
+    EXPECT_EQ(error.code(), Code::Unknown);
+    for (const char* part : {"addrtype", "kernel-modules-extra"})
+        EXPECT_NE(error.message().find(part), std::string::npos) << error.message();
+    EXPECT_EQ(fail_with("Another app is currently holding the xtables lock.").code(), Code::DeadlineExceeded);
+    EXPECT_EQ(::umount("/usr/local/sbin"), 0);
 }
 
 TEST_F(TaskNetworkTest, OnlyDeadNetworksAreRemoved) {
