@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The machine's topology (machine.h) in the node; speeds by sysfs and /proc/cpuinfo; what of it may be given
+// The machine's topology (machine.h) in the node; speeds by sysfs, /proc/cpuinfo and SMBIOS; what of it may be given
 // away by the configuration and the machine's cpuset.
 #include <cmath>
 #include <set>
 
+#include "base/files.h"
 #include "base/strings.h"
 #include "fingerprint/architecture.h"
 #include "fingerprint/detector.h"
@@ -30,15 +31,41 @@ CpuInfo read_cpuinfo(const Input& input) {
     return out;
 }
 
-void read_speeds(const Input& input, double cpuinfo_mhz, Machine* machine) {
+// Returns the highest current speed in the SMBIOS processor entries (type 4), or 0. Only root can read them.
+uint64_t read_smbios_mhz(const Input& input) {
+    // The field "Max Speed" is what the socket supports, not what the processor does.
+    constexpr size_t kLengthOffset = 0x01, kCurrentSpeedOffset = 0x16, kStatusOffset = 0x18;
+    constexpr uint64_t kSocketPopulated = 0x40, kPlausibleMhzMax = 10'000;
+    const auto dir = input.root + "/sys/firmware/dmi/entries";
+    const auto names = list_dir(dir);
+    if (!names) return 0;
+    uint64_t highest = 0;
+    for (const auto& name : *names) {
+        if (!name.starts_with("4-")) continue;
+        const auto entry = read_file(fmt::format("{}/{}/raw", dir, name)).value_or("");
+        const auto byte = [&](size_t offset) -> uint64_t { return static_cast<unsigned char>(entry[offset]); };
+        if (entry.size() <= kStatusOffset || byte(kLengthOffset) <= kStatusOffset) continue;
+        const uint64_t mhz = byte(kCurrentSpeedOffset) | byte(kCurrentSpeedOffset + 1) << 8;
+        if ((byte(kStatusOffset) & kSocketPopulated) != 0 && mhz <= kPlausibleMhzMax) highest = std::max(highest, mhz);
+    }
+    return highest;
+}
+
+// Returns false if the speed of any core is a guess.
+bool read_speeds(const Input& input, double cpuinfo_mhz, Machine* machine) {
+    constexpr uint64_t kGuessedMhz = 1000;
+    std::optional<uint64_t> smbios_mhz;
     for (auto& core : machine->cores) {
         const std::string dir = fmt::format("/sys/devices/system/cpu/cpu{}/cpufreq/", core.id);
         core.base_mhz = parse_uint(read_line(input, dir + "base_frequency")).value_or(0) / 1000;
         core.max_mhz = parse_uint(read_line(input, dir + "cpuinfo_max_freq")).value_or(0) / 1000;
         if (core.mhz() == 0) core.base_mhz = static_cast<uint64_t>(std::llround(cpuinfo_mhz));
-        if (core.mhz() == 0)
-            core.base_mhz = 1000;  // neither tells (some ARM machines): better than no capacity at all
+        if (core.mhz() != 0) continue;
+        // Virtual machines on arm64 have neither. A speed below the guess is probably that of an idle core.
+        if (!smbios_mhz) smbios_mhz = read_smbios_mhz(input);
+        core.base_mhz = std::max(*smbios_mhz, kGuessedMhz);
     }
+    return !smbios_mhz || *smbios_mhz >= kGuessedMhz;
 }
 
 // The cores that tasks may reserve: those of the machine's cpuset, of reservable_cores, less reserved.cores.
@@ -124,7 +151,10 @@ Status detect_cpu(const Input& input, model::Node& node) {
     if (!info.model.empty()) set_attribute(node, "cpu.modelname", info.model);
 
     DROVER_TRY(Machine machine, read_machine());
-    read_speeds(input, info.mhz, &machine);
+    if (read_speeds(input, info.mhz, &machine))
+        node.mutable_attributes()->erase("cpu.frequency.guessed");
+    else
+        set_attribute(node, "cpu.frequency.guessed", "true");
     describe_numa(machine, node);
     describe_speeds(machine, node);
 

@@ -188,6 +188,40 @@ TEST(Fingerprint, DetectorsReadPreparedTrees) {
     EXPECT_TRUE(remove_tree(root));
 }
 
+TEST(Fingerprint, TheCoreSpeedComesFromSmbiosBeforeItIsGuessed) {
+    char name[] = "/tmp/drover-fingerprint-XXXXXX";
+    const std::string root = ::mkdtemp(name);
+    const auto config = base_config();
+    model::Node node;
+    const auto speed = [&] {
+        EXPECT_TRUE(detect_cpu({config, "/tmp", root}, node));
+        const auto mhz = node.node_resources().processors().topology().cores(0).base_speed();
+        return std::to_string(mhz) + (node.attributes().count("cpu.frequency.guessed") != 0 ? " guessed" : "");
+    };
+    const auto add_processor = [&](const std::string& entry, int mhz, char status = 0x41, size_t size = 0x30) {
+        std::string raw(0x30, '\0');
+        raw[0x00] = 4;
+        raw[0x01] = 0x30;
+        raw[0x16] = static_cast<char>(mhz % 256);
+        raw[0x17] = static_cast<char>(mhz / 256);
+        raw[0x18] = status;
+        const auto dir = root + "/sys/firmware/dmi/entries/" + entry;
+        EXPECT_TRUE(make_dirs(dir) && write_file(dir + "/raw", raw.substr(0, size)));
+    };
+    EXPECT_EQ(speed(), "1000 guessed");
+    add_processor("4-0", 800);
+    add_processor("4-1", 3000, 0);  // an empty socket
+    add_processor("4-2", 3000, 0x41, 0x18);
+    add_processor("4-3", 65535);
+    add_processor("41-0", 3000);
+    EXPECT_EQ(speed(), "1000 guessed");
+    add_processor("4-4", 2700);
+    EXPECT_EQ(speed(), "2700");
+    ASSERT_TRUE(make_dirs(root + "/proc") && write_file(root + "/proc/cpuinfo", "cpu MHz : 2500\n"));
+    EXPECT_EQ(speed(), "2500");
+    EXPECT_TRUE(remove_tree(root));
+}
+
 TEST(Fingerprint, NetworksAndPluginsOfCni) {
     char name[] = "/tmp/drover-fingerprint-XXXXXX";
     const std::string root = ::mkdtemp(name);
