@@ -249,7 +249,7 @@ Failure Channel::classify(CURLcode code) const {
         (late && !first_address_))
         return {.cause = Cause::Lookup,
                 .peer = peer.host,
-                .detail = "no such host",
+                .detail = "cannot resolve the name",  // libcurl does not report why
                 .proxy = proxy,
                 .timed_out = late};
     if (late) return {.cause = Cause::Connect, .peer = url_.authority(), .proxy = proxy, .timed_out = true};

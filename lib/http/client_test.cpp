@@ -369,6 +369,7 @@ TEST(ClientReuse, AFailedLookupDoesNotAffectLaterRequests) {
         const auto response = client.call({.url = url, .headers = {{"Connection", connection}}}, kMinute);
         ASSERT_FALSE(response);
         EXPECT_EQ(cause_of(response.error()), Cause::Lookup) << response.error().message();
+        EXPECT_TRUE(response.error().message().ends_with(".invalid: cannot resolve the name"));
     }
 }
 

@@ -24,7 +24,9 @@ bool expect_names(X509_VERIFY_PARAM* param, const TlsOptions& options, const std
     if (options.identity) return std::ranges::all_of(options.names, add);
     const std::string& name = options.server_name.empty() ? host : options.server_name;
     X509_VERIFY_PARAM_set_hostflags(param, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-    return X509_VERIFY_PARAM_set1_ip_asc(param, name.c_str()) == 1 || add(name);
+    if (X509_VERIFY_PARAM_set1_ip_asc(param, name.c_str()) == 1) return true;
+    // Certificates normally omit the final dot of an absolute name. libcurl drops it for SNI.
+    return add(name) && (!name.ends_with('.') || add(name.substr(0, name.size() - 1)));
 }
 
 Cause verification_cause(int error) {

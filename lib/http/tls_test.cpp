@@ -59,6 +59,13 @@ TEST_F(TlsTest, AcceptsMatchingDnsNameOrIp) {
     EXPECT_EQ(fetch(authority_.issue({"server.global.nomad"})), "hello");
 }
 
+TEST_F(TlsTest, IgnoresTheFinalDotOfAName) {
+    tls_.server_name = "drover.example.test.";
+    for (const char* name : {"drover.example.test", "*.example.test"})
+        EXPECT_EQ(fetch(authority_.issue({name})), "hello") << name;
+    EXPECT_NE(fetch(authority_.issue({"other.example.test"})), "hello");
+}
+
 TEST_F(TlsTest, ExplainsRejectedCertificate) {
     const std::string other = fetch(authority_.issue({"other.example", "10.0.0.1"}));
     EXPECT_EQ(other,
