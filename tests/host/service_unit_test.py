@@ -33,9 +33,9 @@ class ServiceUnit(unittest.TestCase):
         with Machine() as self.machine:
             install(self.machine)
             self.cluster = Cluster(self.machine)
-            for step in (self.submit, self.restart, self.upgrade, self.kill, self.reload, self.stop_and_start,
-                         self.break_config, self.stop_job, self.remove_and_purge, self.start_without_an_address,
-                         self.power_off):
+            for step in (self.check_order, self.submit, self.restart, self.upgrade, self.kill, self.reload,
+                         self.stop_and_start, self.break_config, self.stop_job, self.remove_and_purge,
+                         self.start_without_an_address, self.power_off):
                 print(step.__name__, flush=True)
                 step()
 
@@ -56,6 +56,11 @@ class ServiceUnit(unittest.TestCase):
         self.assertEqual(lines, [str(number) for number in range(len(lines))])
         self.assertEqual(self.task_and_plugin(), self.pids)
         self.assertEqual(self.cluster.task_state(self.alloc)["Restarts"], 0)
+
+    def check_order(self) -> None:
+        for unit in ("drover", "drover-tasks"):
+            after = self.machine.run(f"systemctl show -p After --value {unit}").split()
+            self.assertLessEqual({"autofs.service", "nss-user-lookup.target"}, set(after))
 
     def submit(self) -> None:
         self.job = str(uuid.uuid4())
