@@ -121,6 +121,11 @@ class ServiceUnit(unittest.TestCase):
         self.submit()
         self.machine.run(f"mkdir {NEIGHBOUR}; setsid sleep 9999 &> /dev/null < /dev/null &\n"
                          f"echo $! > {NEIGHBOUR}/cgroup.procs")
+        self.machine.run("dpkg --remove drover")
+        self.assertEqual(self.agent_pid(), "0")
+        install(self.machine)
+        self.wait_for_new_agent("0")
+        self.assert_task_undisturbed()
         self.assertIn("apt purge drover", self.machine.run("dpkg --remove drover"))
         self.assertEqual(self.task_and_plugin(), self.pids)
         self.machine.run("dpkg --purge drover")
@@ -128,7 +133,8 @@ class ServiceUnit(unittest.TestCase):
         self.machine.run(f"rm /etc/drover.d/parent.hcl; rmdir /etc/drover.d; kill $(cat {NEIGHBOUR}/cgroup.procs)")
         self.machine.wait_until(f"rmdir {NEIGHBOUR} /sys/fs/cgroup/batch")
         left = self.machine.run("iptables-save; ip link; findmnt -rn; systemctl list-units --no-legend\n"
-                                "find /sys/fs/cgroup /run /var/lib /usr/libexec /root/.config -maxdepth 2")
+                                "find /sys/fs/cgroup /run /var/lib /usr/libexec /root/.config -maxdepth 2\n"
+                                "find /etc/systemd/system")
         self.assertEqual([line for line in left.splitlines() if re.search("(?i)drover|nomad|/batch", line)], [])
 
     def start_without_an_address(self) -> None:

@@ -90,7 +90,7 @@ class OldSystemd(Booted):
             self.assert_tasks_survive_new_agent("systemctl daemon-reload; systemctl restart drover")
             self.assert_tasks_survive_new_agent("rpm --reinstall --nodeps drover-*.rpm; systemctl is-enabled drover")
             machine.run("rpm --erase drover; test ! -e /usr/lib/drover; ! systemctl is-active drover")
-            self.assert_tasks_survive_new_agent("rpm --install --nodeps drover-*.rpm; systemctl start drover")
+            self.assert_tasks_survive_new_agent("rpm --install --nodeps drover-*.rpm; systemctl is-enabled drover")
             machine.run("systemctl stop drover")  # leaves the shutdown to the tasks' unit
             machine.reboot()
             self.assertEqual(machine.run("tail -qn1 /var/lib/drover/alloc/*/alloc/logs/t.stdout.0"), "stopped\nstopped")
