@@ -192,6 +192,9 @@ class Package(WithDependencies):
 
 
 class DebianPackage(Package):
+    def test_either_runtime_satisfies_it(self) -> None:
+        self.assertIn("runc | crun", self.inside("dpkg-deb", "--field", f"/{PACKAGE}", "Depends"))
+
     def test_the_installed_size_counts_no_link_as_a_copy(self) -> None:
         unpacked = self.scratch()
         self.inside("dpkg-deb", "--extract", f"/{PACKAGE}", unpacked)
@@ -204,8 +207,8 @@ class Rpm(Package):
     def test_its_dependencies_name_no_library_but_glibc(self) -> None:
         required = self.inside("rpm", "--query", "--package", "--requires", f"/{RPM}").splitlines()
         self.assertEqual({name for name in required if not name.startswith("rpmlib(")},
-                         {"/bin/sh", "ca-certificates", "coreutils", "findutils", "glibc >= 2.34", "iptables", "runc",
-                          "shadow-utils", "tzdata"})
+                         {"/bin/sh", "ca-certificates", "coreutils", "findutils", "glibc >= 2.34", "iptables",
+                          "(runc or crun)", "shadow-utils", "tzdata"})
         self.assertNotIn(".so", self.inside("rpm", "--query", "--provides", "drover"))
 
     def test_the_installed_files_are_intact(self) -> None:
