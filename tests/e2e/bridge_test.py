@@ -214,10 +214,11 @@ class NftBackend(unittest.TestCase):
         self.assertEqual(shell("iptables -w -S FORWARD").count("DROVER"), 1)
 
         # It has recorded them, so they return after a flush. So do the links.
-        wait_for("the record", lambda: "REJECT" in shell("cat /run/drover-net/*/admin-rules-ipv4 || :"))
         self.agent.kill9()
         shell(FLUSH + "; ip link delete nomad")
         self.agent.start()
+        wait_for("the rule", lambda: "8007" in shell("iptables -w -t nat -S"))
+        self.assertIn("REJECT", shell("iptables -w -S NOMAD-ADMIN"))
         wait_for("the links", lambda: shell("ip -o link show master nomad || :").count("state UP") == 2)
         self.assertRaises(ConnectionRefusedError, self.connect, PEER, "10.99.0.1", 8007, web)
         for source, host in ((HOST, "10.99.0.1"), (PEER, "fd00:99::1")):

@@ -121,9 +121,9 @@ class ServiceUnit(unittest.TestCase):
         self.submit()
         self.machine.run(f"mkdir {NEIGHBOUR}; setsid sleep 9999 &> /dev/null < /dev/null &\n"
                          f"echo $! > {NEIGHBOUR}/cgroup.procs")
-        self.machine.run("dpkg --remove drover")
+        self.machine.run("/var/lib/dpkg/info/drover.prerm remove")
         self.assertEqual(self.agent_pid(), "0")
-        install(self.machine)
+        self.machine.run("/var/lib/dpkg/info/drover.postinst configure 0.2.0")
         self.wait_for_new_agent("0")
         self.assert_task_undisturbed()
         self.assertIn("apt purge drover", self.machine.run("dpkg --remove drover"))
