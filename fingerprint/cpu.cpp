@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The machine's topology (machine.h) in the node; speeds by sysfs, /proc/cpuinfo and SMBIOS; what of it may be given
-// away by the configuration and the machine's cpuset.
+// The machine's topology (machine.h) in the node; speeds by sysfs, /proc/cpuinfo and SMBIOS; what of it may
+// be given away by the configuration and the machine's cpuset.
 #include <cmath>
 #include <set>
 
@@ -43,10 +43,13 @@ uint64_t read_smbios_mhz(const Input& input) {
     for (const auto& name : *names) {
         if (!name.starts_with("4-")) continue;
         const auto entry = read_file(fmt::format("{}/{}/raw", dir, name)).value_or("");
-        const auto byte = [&](size_t offset) -> uint64_t { return static_cast<unsigned char>(entry[offset]); };
+        const auto byte = [&](size_t offset) -> uint64_t {
+            return static_cast<unsigned char>(entry[offset]);
+        };
         if (entry.size() <= kStatusOffset || byte(kLengthOffset) <= kStatusOffset) continue;
         const uint64_t mhz = byte(kCurrentSpeedOffset) | byte(kCurrentSpeedOffset + 1) << 8;
-        if ((byte(kStatusOffset) & kSocketPopulated) != 0 && mhz <= kPlausibleMhzMax) highest = std::max(highest, mhz);
+        if ((byte(kStatusOffset) & kSocketPopulated) != 0 && mhz <= kPlausibleMhzMax)
+            highest = std::max(highest, mhz);
     }
     return highest;
 }

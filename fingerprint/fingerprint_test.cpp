@@ -196,9 +196,11 @@ TEST(Fingerprint, TheCoreSpeedComesFromSmbiosBeforeItIsGuessed) {
     const auto speed = [&] {
         EXPECT_TRUE(detect_cpu({config, "/tmp", root}, node));
         const auto mhz = node.node_resources().processors().topology().cores(0).base_speed();
-        return std::to_string(mhz) + (node.attributes().count("cpu.frequency.guessed") != 0 ? " guessed" : "");
+        return std::to_string(mhz) +
+               (node.attributes().count("cpu.frequency.guessed") != 0 ? " guessed" : "");
     };
-    const auto add_processor = [&](const std::string& entry, int mhz, char status = 0x41, size_t size = 0x30) {
+    const auto add_processor = [&](const std::string& entry, int mhz, char status = 0x41,
+                                   size_t size = 0x30) {
         std::string raw(0x30, '\0');
         raw[0x00] = 4;
         raw[0x01] = 0x30;

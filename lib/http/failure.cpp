@@ -56,7 +56,8 @@ std::string describe(const Failure& failure) {
     const std::string detail = failure.timed_out ? "timed out" : failure.detail;
     switch (failure.cause) {
         case Cause::Lookup:
-            return fmt::format("{}cannot resolve {}{}", proxy, failure.peer, failure.timed_out ? ": timed out" : "");
+            return fmt::format("{}cannot resolve {}{}", proxy, failure.peer,
+                               failure.timed_out ? ": timed out" : "");
         case Cause::Connect:
             return fmt::format("{}cannot connect to {}: {}", proxy, failure.peer, detail);
         case Cause::Timeout:

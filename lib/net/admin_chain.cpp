@@ -8,7 +8,7 @@
 namespace drover::net {
 namespace {
 
-// Stands in for rules that iptables cannot list, such as native nftables rules. Their loss is then noticed too.
+// Stands in for rules that iptables cannot list, such as native nftables rules, to detect their loss.
 constexpr const char* kUnlistedRules = "unlisted";
 
 // Fails if the chain exists, and changes nothing.
@@ -69,13 +69,15 @@ Status withhold_ports(const Iptables& iptables, const std::vector<Bridge>& bridg
     for (auto& bridge : closed.bridges) bridge.routable = false;
     DROVER_CHECK(replace_rules(iptables, closed));
     // Deleting the chain fails if another program's rule jumps to it. Then only a rule in it is accepted.
-    if (!chain_exists || iptables.run("filter", {"-X", kAdminChain})) DROVER_CHECK(run_on_marker(iptables, "-A"));
+    if (!chain_exists || iptables.run("filter", {"-X", kAdminChain}))
+        DROVER_CHECK(run_on_marker(iptables, "-A"));
     return {};
 }
 
 }  // namespace
 
-Status preserve_admin_chain(const HostState& state, const Iptables& iptables, const std::vector<Bridge>& bridges) {
+Status preserve_admin_chain(const HostState& state, const Iptables& iptables,
+                            const std::vector<Bridge>& bridges) {
     DROVER_TRY(const auto recorded, state.admin_rules(iptables.v6));
     DROVER_TRY(const auto current, list_admin_rules(iptables));
     if (current == recorded) return {};
@@ -88,7 +90,7 @@ Status preserve_admin_chain(const HostState& state, const Iptables& iptables, co
     const bool marked = run_on_marker(iptables, "-C").has_value();
     if (current && (marked || !current->empty())) {
         if (!marked || current->empty())
-            log::warn("network", "the earlier rules in NOMAD-ADMIN were removed, and no longer restrict any port",
+            log::warn("network", "NOMAD-ADMIN was emptied or replaced; ports that it closed may be open now",
                       {{"family", family}});
         return state.set_admin_rules(iptables.v6, *current);
     }
@@ -100,11 +102,12 @@ Status preserve_admin_chain(const HostState& state, const Iptables& iptables, co
     }
     DROVER_CHECK(withhold_ports(iptables, bridges, current.has_value()));
     const auto& reason = restored.error().message();
-    return make_error(Code::FailedPrecondition,
-                      "no {0} port is published, because the firewall was flushed and the rules in {1} cannot be "
-                      "restored ({2}). Create the chain again with `{3} -N {1}`, and add your rules; an empty "
-                      "chain opens the ports to everyone",
-                      family, kAdminChain, reason.substr(0, reason.find('\n')), iptables.v6 ? "ip6tables" : "iptables");
+    return make_error(
+        Code::FailedPrecondition,
+        "no {0} port is published, because the firewall was flushed and the rules in {1} cannot be "
+        "restored ({2}). Create the chain again with `{3} -N {1}`, and add your rules; an empty "
+        "chain opens the ports to everyone",
+        family, kAdminChain, reason.substr(0, reason.find('\n')), iptables.v6 ? "ip6tables" : "iptables");
 }
 
 }  // namespace drover::net

@@ -164,7 +164,8 @@ Status reconcile_all(const HostState& state) {
     if (!ruleset.attachments.empty() && get_sysctl("ipv4/ip_forward").value_or("") == "0")
         log::info("network", "turning IP forwarding back on");
     for (const auto& bridge : ruleset.bridges) {
-        auto restored = restore_bridge(bridge, ruleset.attachments).context("repair the bridge " + bridge.name);
+        auto restored =
+            restore_bridge(bridge, ruleset.attachments).context("repair the bridge " + bridge.name);
         if (status) status = std::move(restored);
         join_firewalld(bridge.name);
     }

@@ -148,7 +148,8 @@ std::vector<Chain> own_chains(bool v6, Features features) {
 }
 
 Rules admin_chain_rules() {
-    return {{"filter", "DROVER-FORWARD", fmt::format("-j {}", kAdminChain)}, {"filter", "DROVER-FORWARD", kAdminMarker}};
+    return {{"filter", "DROVER-FORWARD", fmt::format("-j {}", kAdminChain)},
+            {"filter", "DROVER-FORWARD", kAdminMarker}};
 }
 
 Rules bridge_rules(const std::vector<Bridge>& bridges, bool v6) {
@@ -218,7 +219,8 @@ Rules shared_rules(const Ruleset& ruleset, bool v6) {
 }
 
 void fill_own_chains(Script& script, const Ruleset& ruleset, bool v6) {
-    for (const auto& chain : own_chains(v6, features_of(ruleset.bridges))) script.reset_chain(chain.table, chain.name);
+    for (const auto& chain : own_chains(v6, features_of(ruleset.bridges)))
+        script.reset_chain(chain.table, chain.name);
     script.add("-A", shared_rules(ruleset, v6));
     for (const auto& attachment : ruleset.attachments) script.add("-A", port_rules(attachment, v6));
 }

@@ -8,7 +8,8 @@ namespace drover::net {
 
 inline constexpr const char* kAdminChain = "NOMAD-ADMIN";  // for the operator's rules; never flushed
 // A rule in DROVER-FORWARD that has no effect. If kAdminChain is empty and this rule exists, the operator has
-// emptied the chain on purpose. Versions that do not restore the chain drop the rule when they rebuild theirs.
+// emptied the chain on purpose. Versions that do not restore the chain drop the rule when they rebuild
+// theirs.
 inline constexpr const char* kAdminMarker = "-m comment --comment flush-marker";
 
 struct Ruleset {

@@ -87,7 +87,8 @@ bool HostState::has_attachments() {
 
 bool HostState::has_admin_rules() {
     const auto dir = state_directory();
-    return dir && (path_exists(join_path(*dir, admin_rules_file(false))) || path_exists(join_path(*dir, admin_rules_file(true))));
+    return dir && (path_exists(join_path(*dir, admin_rules_file(false))) ||
+                   path_exists(join_path(*dir, admin_rules_file(true))));
 }
 
 std::optional<Attachment> HostState::find(const std::string& id) const {

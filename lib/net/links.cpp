@@ -61,7 +61,8 @@ Result<bool> change_address(Netlink& netlink, uint16_t type, uint32_t link, cons
     request.put(IFA_LOCAL, ip.bytes);
     request.put(IFA_ADDRESS, ip.bytes);
     if (!ip.v6()) request.put(IFA_BROADCAST, subnet.last().bytes);
-    const auto done = netlink.call(request, fmt::format("{} the address {}", add ? "add" : "remove", ip.text()));
+    const auto done =
+        netlink.call(request, fmt::format("{} the address {}", add ? "add" : "remove", ip.text()));
     if (!done && done.error().system_errno() != (add ? EEXIST : EADDRNOTAVAIL)) return done.error();
     return done.has_value();
 }
@@ -105,7 +106,8 @@ Result<LinkState> inspect_link(Netlink& netlink, const std::string& name) {
         out.master = number_at(reply, {IFLA_MASTER});
         out.is_bridge = find_attribute(reply, {IFLA_LINKINFO, IFLA_INFO_KIND}).starts_with("bridge");
         out.up = (header.ifi_flags & IFF_UP) != 0;
-        out.hairpin = find_attribute(reply, {IFLA_LINKINFO, IFLA_INFO_SLAVE_DATA, IFLA_BRPORT_MODE}) == "\x01";
+        out.hairpin =
+            find_attribute(reply, {IFLA_LINKINFO, IFLA_INFO_SLAVE_DATA, IFLA_BRPORT_MODE}) == "\x01";
     };
     DROVER_CHECK(netlink.call(request, "inspect " + name, 0, parse));
     return out;
@@ -124,7 +126,8 @@ struct EnsuredBridge {
 };
 
 // `subnets` has an IPv4 subnet, then optionally an IPv6 subnet.
-Result<EnsuredBridge> ensure_bridge(Netlink& netlink, const std::string& name, const std::vector<Subnet>& subnets) {
+Result<EnsuredBridge> ensure_bridge(Netlink& netlink, const std::string& name,
+                                    const std::vector<Subnet>& subnets) {
     NetlinkRequest request(RTM_NEWLINK, kCreate, ifinfomsg{});
     request.put_string(IFLA_IFNAME, name);
     // Without a MAC address of its own, a bridge changes it as ports come and go.
@@ -136,7 +139,8 @@ Result<EnsuredBridge> ensure_bridge(Netlink& netlink, const std::string& name, c
     tune("ipv6", name, "accept_dad", "0");
     bool changed = !link.up;
     for (const auto& subnet : subnets) {
-        DROVER_TRY(const bool added, change_address(netlink, RTM_NEWADDR, link.index, {subnet.gateway(), subnet}));
+        DROVER_TRY(const bool added,
+                   change_address(netlink, RTM_NEWADDR, link.index, {subnet.gateway(), subnet}));
         changed = changed || added;
         if (!added || !link.up || !subnet.network.v6()) continue;
         // Forwarded packets need a link-local address for neighbour discovery. If that was removed too, the
@@ -245,7 +249,8 @@ Result<std::vector<std::string>> repair_links(const Bridge& bridge, const std::v
     std::vector<Subnet> subnets;
     for (const auto& text : {bridge.subnet, bridge.subnet_ipv6})
         if (const auto subnet = Subnet::parse(text)) subnets.push_back(*subnet);
-    if (subnets.empty()) return make_error(Code::InvalidArgument, "expected a subnet, found {:?}", bridge.subnet);
+    if (subnets.empty())
+        return make_error(Code::InvalidArgument, "expected a subnet, found {:?}", bridge.subnet);
     DROVER_TRY(auto netlink, Netlink::open(NETLINK_ROUTE));
     DROVER_TRY(const auto ensured, ensure_bridge(netlink, bridge.name, subnets));
     std::vector<std::string> changed;

@@ -91,20 +91,23 @@ Status try_rules(const Attachment& attachment, bool v6) {
     auto error = std::move(installed).error().context("install the firewall rules");
     // Other codes mean that iptables did not run to its end.
     if (error.code() != Code::NotFound && error.code() != Code::Unknown) return error;
-    return with_remedy(std::move(error),
-                       "install the kernel's iptables modules (on RHEL 10, the package kernel-modules-extra), or "
-                       "select the other backend with `update-alternatives --config iptables`");
+    return with_remedy(
+        std::move(error),
+        "install the kernel's iptables modules (on RHEL 10, the package kernel-modules-extra), or "
+        "select the other backend with `update-alternatives --config iptables`");
 }
 
 // Moves the calling thread into a new network namespace, which also has sysctls of its own.
 Status run_bridge_trial(const Bridge& bridge) {
-    constexpr const char* kNeedsPrivileges = "run the agent as root, and start a container with `--privileged`";
+    constexpr const char* kNeedsPrivileges =
+        "run the agent as root, and start a container with `--privileged`";
     if (::unshare(CLONE_NEWNET) != 0) {
         auto error = Error::from_errno("create a network namespace");
         return error.system_errno() == EPERM ? with_remedy(std::move(error), kNeedsPrivileges) : error;
     }
     Attachment attachment{{bridge, "trial", "", {{"", kProbePort, kProbePort}}}, {}};
-    Veth veth{veth_name(attachment.endpoint.id), bridge.name, bridge.hairpin, "/proc/thread-self/ns/net", "", {}};
+    Veth veth{veth_name(attachment.endpoint.id), bridge.name, bridge.hairpin,
+              "/proc/thread-self/ns/net",        "",          {}};
     for (const auto& text : {bridge.subnet, bridge.subnet_ipv6}) {
         const auto subnet = Subnet::parse(text);
         if (!subnet) continue;
@@ -115,8 +118,10 @@ Status run_bridge_trial(const Bridge& bridge) {
     if (auto created = create_host_links(veth); !created) {
         const int number = created.error().system_errno();
         if (number == EOPNOTSUPP)
-            return with_remedy(std::move(created).error(), "load the kernel's modules with `modprobe -a bridge veth`");
-        if (number == EPERM || number == EROFS) return with_remedy(std::move(created).error(), kNeedsPrivileges);
+            return with_remedy(std::move(created).error(),
+                               "load the kernel's modules with `modprobe -a bridge veth`");
+        if (number == EPERM || number == EROFS)
+            return with_remedy(std::move(created).error(), kNeedsPrivileges);
         return created;
     }
     for (const auto& address : veth.addresses) DROVER_CHECK(try_rules(attachment, address.ip.v6()));

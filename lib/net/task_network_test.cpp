@@ -47,7 +47,8 @@ class TaskNetworkTest : public ::testing::Test {
     }
     // Returns the operator's rules, and the number of rules that publish ports.
     static std::string exposure(const std::string& iptables = "iptables") {
-        return shell(iptables + "-save 2>/dev/null | awk '/^-A NOMAD-ADMIN/; /to-destination/ {n++} END {print n + 0}'");
+        return shell(iptables +
+                     "-save 2>/dev/null | awk '/^-A NOMAD-ADMIN/; /to-destination/ {n++} END {print n + 0}'");
     }
 
     Bridge bridge_{"test0", "10.5.0.0/29", "", true, false};
@@ -188,10 +189,13 @@ TEST_F(TaskNetworkTest, AMissingBridgeDoesNotKeepOthersFromBeingCreated) {
 TEST_F(TaskNetworkTest, AFlushDoesNotOpenAPortThatTheOperatorClosed) {
     bridge_.subnet_ipv6 = "fd00:5::/64";
     create("a", {{"", 80, 80}});
-    ASSERT_EQ(shell("exec 2>/dev/null; iptables -A NOMAD-ADMIN -s 10.9.0.2 -j DROP; ip6tables -A NOMAD-ADMIN -j DROP"), "");
+    ASSERT_EQ(shell("exec 2>/dev/null; iptables -A NOMAD-ADMIN -s 10.9.0.2 -j DROP; ip6tables -A NOMAD-ADMIN "
+                    "-j DROP"),
+              "");
     ASSERT_TRUE(repair_firewall());
     // The last leaves what an older version does when it rebuilds the rules.
-    for (const std::string flush : {"$p -F; $p -X; $p -t nat -F", "$p -F", "$p -F NOMAD-ADMIN; $p -D DROVER-FORWARD 2"}) {
+    for (const std::string flush :
+         {"$p -F; $p -X; $p -t nat -F", "$p -F", "$p -F NOMAD-ADMIN; $p -D DROVER-FORWARD 2"}) {
         SCOPED_TRACE(flush);
         ASSERT_EQ(shell("for p in iptables ip6tables; do " + flush + "; done"), "");
         EXPECT_TRUE(repair_firewall());
@@ -263,7 +267,8 @@ TEST_F(TaskNetworkTest, ATrialChangesNothingOnTheHost) {
 TEST_F(TaskNetworkTest, ATrialTellsMissingModulesFromATimeout) {
     ASSERT_EQ(::mount("tmpfs", "/usr/local/sbin", "tmpfs", 0, nullptr), 0);
     const auto fail_with = [&](const std::string& output) {
-        EXPECT_TRUE(write_file("/usr/local/sbin/iptables-restore", "#!/bin/sh\necho '" + output + "' >&2; exit 4\n", 0755));
+        EXPECT_TRUE(write_file("/usr/local/sbin/iptables-restore",
+                               "#!/bin/sh\necho '" + output + "' >&2; exit 4\n", 0755));
         const auto tried = try_bridge(bridge_);
         return tried ? Error() : tried.error();
     };
