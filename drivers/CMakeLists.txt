@@ -16,6 +16,7 @@ drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
 drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_common
   SRCS
     bundle/account_files.cpp
+    bundle/apparmor.cpp
     bundle/bundle.cpp
     bundle/bundle_files.cpp
     bundle/capabilities.cpp
@@ -28,6 +29,7 @@ drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUB
     bundle/seccomp.cpp
     bundle/task_bundle.cpp
     bundle/task_files.cpp
+    bundle/trial.cpp
     bundle/user_namespace.cpp
     bundle/work_dir.cpp
 )
@@ -63,8 +65,10 @@ drover_test(NAME drivers LIBS drover_drivers_bundle
     java/java_command_test.cpp
     bundle/bundle_test.cpp
     bundle/id_map_test.cpp
+    bundle/runtime_test.cpp
     bundle/task_bundle_test.cpp
     bundle/task_files_test.cpp
+    bundle/trial_test.cpp
     qemu/qemu_command.cpp
     qemu/qemu_command_test.cpp
     qemu/qemu_image.cpp

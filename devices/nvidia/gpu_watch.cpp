@@ -47,7 +47,7 @@ void find_direct_links(std::vector<GpuScan::Entry>& gpus) {
 GpuScan::Entry unidentified_gpu(std::string id, std::string reason, std::string address = "") {
     Gpu gpu;
     gpu.uuid = std::move(id);
-    gpu.name = "unknown";
+    gpu.name = kUnknownGpuModel;
     gpu.pci_bus_id = std::move(address);
     return {gpu, {Severity::Fatal, std::move(reason)}};
 }
@@ -164,14 +164,14 @@ void GpuWatch::apply_faults(const std::vector<GpuFault>& events, GpuScan& scan) 
                 (gpu.mig && event.gpu_instance && gpu.mig->gpu != event.gpu_instance))
                 continue;
             log::warn(kWatchLog, "GPU reported an error", {{"gpu", gpu.uuid}, {"xid", event.xid}});
-            if (event.xid > 0 && policy_.severity(event.xid) != Severity::None)
+            if (event.xid > 0 && policy_.severity(event.xid, gpu) != Severity::None)
                 faults_.add(gpu.uuid, event.xid);
         }
         if (awaits_reset(gpu)) faults_.add(gpu.uuid, FaultStore::kResetRequested);
         for (const int64_t xid : faults_.xids(gpu.uuid))
             if (xid != FaultStore::kResetRequested)
                 entry.recorded.escalate(
-                    {policy_.severity(xid),
+                    {policy_.severity(xid, gpu),
                      fmt::format(
                          "the driver has reported Xid {}; reset the GPU, then run `drover node device clear`",
                          xid)});
@@ -188,8 +188,11 @@ void GpuWatch::check_uvm(GpuScan& scan) {
         ready = create_uvm_nodes(root_);
     }
     if (ready) return;
-    const auto reason = fmt::format("CUDA needs /dev/nvidia-uvm ({}); run `nvidia-modprobe -u -c=0`",
-                                    ready.error().message());
+    const auto reason =
+        path_exists(root_ + "/dev/nvgpu")
+            ? std::string("Tegra GPUs (Jetson) are not supported; set enabled = false in plugin \"nvidia\"")
+            : fmt::format("CUDA needs /dev/nvidia-uvm ({}); run `nvidia-modprobe -u -c=0`",
+                          ready.error().message());
     for (auto& entry : scan.gpus) entry.current.escalate({Severity::Withhold, reason});
 }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/oci/oci_driver.h"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/disk_usage.h"
@@ -69,18 +68,23 @@ sdk::Fingerprint OciDriver::fingerprint() {
     const OciPluginConfig plugin = config();
     const auto runtime = find_runtime(plugin.runtime);
     if (!runtime) return undetected(runtime.error().message());
-    if (::access(runtime->c_str(), X_OK) != 0) return undetected(Error::from_errno(*runtime).message());
     if (const auto mounted = check_data_root(); !mounted)
         return cannot_start_tasks(mounted.error().message());
     if (const auto dir = plugin.data_root.empty() ? state_dir() : plugin.data_root; is_on_overlayfs(dir))
         return undetected(fmt::format("cannot store layers in {}, which is itself on overlayfs", dir));
     if (const auto usable = cgroup::require_resource_controllers(); !usable)
         return cannot_start_tasks(usable.error().message());
+    const auto identity = file_identity(*runtime);
+    if (!identity) return undetected(identity.error().message());
+    const auto trial = [this, path = *runtime] { return try_runtime(path); };
+    if (const Status tried = trial_.check(*identity, trial, context().fingerprint_changed); !tried)
+        return cannot_start_tasks(
+            fmt::format("trial container with {}: {}", *runtime, tried.error().message()));
 
     sdk::Fingerprint found{{}, sdk::Health::Healthy, "Healthy", ""};
     found.attributes["driver.oci"] = {true, ""};
     found.attributes["driver.oci.runtime"] = {*runtime, ""};
-    report_unpatched_runc(name(), runtime_version(*runtime), found.attributes);
+    report_unpatched_runc(name(), runtime_version(*runtime, *identity), found.attributes);
     report_permissions(plugin.docker, {kTaskRuntimes.begin(), kTaskRuntimes.end()}, found.attributes);
     if (!plugin.docker.allow_privileged)
         found.attributes["driver.oci.min.oom_score_adj"] = {plugin.docker.oom_score_adj, ""};
@@ -93,15 +97,12 @@ sdk::Fingerprint OciDriver::fingerprint() {
     return found;
 }
 
-std::string OciDriver::runtime_version(const std::string& path) {
-    struct stat info {};
-    if (::stat(path.c_str(), &info) != 0) return "";
-    auto file = fmt::format("{} {} {}", path, info.st_ino, info.st_mtime);
-    if (const std::lock_guard lock(mutex_); file == versioned_runtime_) return runtime_version_;
+std::string OciDriver::runtime_version(const std::string& path, const std::string& identity) {
+    if (const std::lock_guard lock(mutex_); identity == versioned_runtime_) return runtime_version_;
     const auto answer = run_command({path, "--version"}, {.timeout_ns = kRuntimeNs});
     if (!answer) return "";
     const std::lock_guard lock(mutex_);
-    versioned_runtime_ = std::move(file);
+    versioned_runtime_ = identity;
     return runtime_version_ = runc_version(answer->output);
 }
 
@@ -144,6 +145,7 @@ Result<sdk::ExecProgram> OciDriver::exec_program(const sdk::ProcessTask& task,
                                           CommandLookup::PathFirst));
     // The runtime joins the network in the bundle, unless the container has a user namespace.
     if (!path_exists(userns_run_dir(bundle_dir(task.id())))) program.network_namespace.clear();
+    ensure_apparmor_profile();  // the runtime applies the container's profile again
     DROVER_TRY(const std::string shim, shim_path());
     if (denies_setuid(bundle_dir(task.id()))) deny_newer_calls(shim, program);
     return program;

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "drivers/bundle/bundle.h"
+#include "drivers/bundle/trial.h"
 #include "drivers/common/process_driver.h"
 #include "drivers/container/image_config.h"
 #include "drivers/images/store.h"
@@ -69,7 +70,11 @@ class OciDriver : public ProcessDriver {
                                           const sdk::ExecRequest& request) override;
 
     OciPluginConfig config() const;
-    std::string runtime_version(const std::string& path);  // of runc; runs it only after it has changed
+    // Returns runc's version. Runs it only after its file_identity() has changed.
+    std::string runtime_version(const std::string& path, const std::string& identity);
+    Status try_runtime(const std::string& runtime);
+    // Returns true if containers can use the profile. Loads it again if an operator has unloaded it.
+    bool ensure_apparmor_profile() const;
     std::string images_dir() const;
     images::Store store() const { return images::Store(images_dir()); }
     sdk::ImageSettings image_settings() const { return to_image_settings(config().docker); }
@@ -101,6 +106,7 @@ class OciDriver : public ProcessDriver {
 
     std::atomic<int64_t> cores_ = 1;
     std::atomic<uint64_t> pulls_ = 0, pull_failures_ = 0;
+    std::atomic<bool> apparmor_works_ = false;  // the last trial container ran under the profile
 
     mutable std::mutex mutex_;  // guards the members below
     OciPluginConfig config_ = *decode_plugin_config("");
@@ -112,6 +118,8 @@ class OciDriver : public ProcessDriver {
     bool collection_requested_ = false, closing_ = false;
     std::condition_variable collector_wakeup_;
     std::thread collector_;  // started once there is something to collect
+
+    BackgroundTrial trial_;  // last, because its thread uses the other members
 };
 
 }  // namespace drover::drivers::oci

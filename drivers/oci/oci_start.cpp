@@ -195,6 +195,7 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     record.task_dir = task.task_dir();
     record.created_unix_ns = unix_now();
     DROVER_CHECK(make_dirs(dir, 0700));
+    DROVER_CHECK(record_runtime(runtime, dir));
     DROVER_CHECK(record.write(dir));
     DROVER_TRY(const auto image, acquire_image(task, request.config));
     DROVER_CHECK(await_launch_slot(task.id));
@@ -263,6 +264,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
     }
     DROVER_CHECK(apply_cdi_edits(edits, HostView(), bundle));
     open_given_devices(task, bundle);
+    if (!ensure_apparmor_profile()) bundle.apparmor_profile.clear();
     if (restricted) return write_userns_config(task, ids, dir, bundle);
     DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
     return write_config(dir, secret, bundle);

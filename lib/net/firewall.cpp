@@ -147,8 +147,13 @@ std::vector<Chain> own_chains(bool v6, Features features) {
     return out;
 }
 
+Rules admin_chain_rules() {
+    return {{"filter", "DROVER-FORWARD", fmt::format("-j {}", kAdminChain)},
+            {"filter", "DROVER-FORWARD", kAdminMarker}};
+}
+
 Rules bridge_rules(const std::vector<Bridge>& bridges, bool v6) {
-    Rules out = {{"filter", "DROVER-FORWARD", fmt::format("-j {}", kAdminChain)}};
+    Rules out;
     Rules drops;  // after all ACCEPT rules, so that endpoints of different bridges reach each other
     for (const auto& bridge : bridges) {
         const auto& name = bridge.name;
@@ -207,9 +212,17 @@ Rules port_rules(const Attachment& attachment, bool v6) {
 }
 
 Rules shared_rules(const Ruleset& ruleset, bool v6) {
-    Rules out = bridge_rules(ruleset.bridges, v6);
+    Rules out = ruleset.calls_admin_chain ? admin_chain_rules() : Rules();
+    std::ranges::copy(bridge_rules(ruleset.bridges, v6), std::back_inserter(out));
     for (int i = 0; i < kPortChains; ++i) out.push_back(port_chain_jump(i));
     return out;
+}
+
+void fill_own_chains(Script& script, const Ruleset& ruleset, bool v6) {
+    for (const auto& chain : own_chains(v6, features_of(ruleset.bridges)))
+        script.reset_chain(chain.table, chain.name);
+    script.add("-A", shared_rules(ruleset, v6));
+    for (const auto& attachment : ruleset.attachments) script.add("-A", port_rules(attachment, v6));
 }
 
 // Inserts filter rules first, ahead of a firewall's final REJECT. If CNI's jump exists, ours goes next to it,
@@ -241,6 +254,7 @@ std::vector<DnatRule> published_ports(std::string_view listing) {
 Status add_rules(const Iptables& iptables, const Attachment& attachment) {
     Script script;
     script.add("-C", hook_rules(iptables.v6, features_of({attachment.endpoint.bridge})));
+    script.add("-C", admin_chain_rules());
     script.add("-C", bridge_rules({attachment.endpoint.bridge}, iptables.v6));
     for (const auto& port : attachment.endpoint.ports) script.add("-C", {port_chain_jump(port.host_port)});
     script.add("-A", port_rules(attachment, iptables.v6));
@@ -274,23 +288,24 @@ bool rules_match(const Iptables& iptables, const Ruleset& ruleset) {
 }
 
 Status replace_rules(const Iptables& iptables, const Ruleset& ruleset) {
-    // Creating the chain also fails if it exists.
-    if (const auto created = iptables.run("filter", {"-N", kAdminChain});
-        !created && !iptables.run("filter", {"-S", kAdminChain}))
-        return created.error();
-    const auto features = features_of(ruleset.bridges);
     Script script;
-    for (const auto& chain : own_chains(iptables.v6, features)) script.reset_chain(chain.table, chain.name);
-    script.add("-A", shared_rules(ruleset, iptables.v6));
-    for (const auto& attachment : ruleset.attachments) script.add("-A", port_rules(attachment, iptables.v6));
+    fill_own_chains(script, ruleset, iptables.v6);
     DROVER_CHECK(iptables.restore(script.text()));
     Script hooks;
-    for (const auto& hook : hook_rules(iptables.v6, features)) {
+    for (const auto& hook : hook_rules(iptables.v6, features_of(ruleset.bridges))) {
         const auto check = split(fmt::format("-C {} {}", hook.chain, hook.text), ' ');
         DROVER_TRY(const bool present, exists(iptables.run(hook.table, check)));
         if (!present) hooks.line(hook.table, hook_command(iptables, hook));
     }
     return iptables.restore(hooks.text());
+}
+
+Status install_rules(const Iptables& iptables, const Ruleset& ruleset) {
+    Script script;
+    script.reset_chain("filter", kAdminChain);
+    fill_own_chains(script, ruleset, iptables.v6);
+    script.add("-A", hook_rules(iptables.v6, features_of(ruleset.bridges)));
+    return iptables.restore(script.text());
 }
 
 Status delete_rules(const Iptables& iptables) {

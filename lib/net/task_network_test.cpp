@@ -15,6 +15,7 @@
 #include "net/bridge.h"
 #include "net/host_state.h"
 #include "net/links.h"
+#include "net/probe.h"
 #include "tests/support/privileges.h"
 
 namespace drover::net {
@@ -43,6 +44,11 @@ class TaskNetworkTest : public ::testing::Test {
         return shell(
             "iptables-save | sed -n /to-destination/p; ip -o link show type veth; "
             "find /run -name 'veth*' -o -name '10.*' -o -name 'net*'");
+    }
+    // Returns the operator's rules, and the number of rules that publish ports.
+    static std::string exposure(const std::string& iptables = "iptables") {
+        return shell(iptables +
+                     "-save 2>/dev/null | awk '/^-A NOMAD-ADMIN/; /to-destination/ {n++} END {print n + 0}'");
     }
 
     Bridge bridge_{"test0", "10.5.0.0/29", "", true, false};
@@ -151,12 +157,127 @@ TEST_F(TaskNetworkTest, LostSysctlsAreRestored) {
     EXPECT_EQ(shell("cat " + files), "1\n1\n");
 }
 
+TEST_F(TaskNetworkTest, DamagedLinksAreRepaired) {
+    bridge_.subnet_ipv6 = "fd00:5::/64";
+    create("a", {{"", 80, 80}});
+    const auto veth = veth_name("a");
+    for (const std::string& damage : std::vector<std::string>{
+             "ip address flush dev test0", "ip link set test0 down", "ip link delete test0",
+             "ip link set " + veth + " nomaster", "ip link set " + veth + " down",
+             "ip link set " + veth + " type bridge_slave hairpin off"}) {
+        SCOPED_TRACE(damage);
+        ASSERT_EQ(shell(damage), "");
+        EXPECT_TRUE(repair_firewall());
+        EXPECT_EQ(shell("ip -o address show dev test0 up scope global | awk '{print $4}'"),
+                  "10.5.0.1/29\nfd00:5::1/64\n");
+        EXPECT_EQ(shell("ip -d link show master test0 up | grep -o 'hairpin on'"), "hairpin on\n");
+        EXPECT_EQ(shell("until ip address show dev test0 | grep -q fe80; do sleep 0.05; done; "
+                        "cat /proc/sys/net/ipv4/conf/test0/route_localnet"),
+                  "1\n");
+    }
+    EXPECT_EQ(repair_links(bridge_, {veth, "gone"}).value().size(), 0u);
+}
+
+TEST_F(TaskNetworkTest, AMissingBridgeDoesNotKeepOthersFromBeingCreated) {
+    create("a", {{"", 80, 80}});
+    ASSERT_EQ(shell("ip link delete test0"), "");
+    bridge_ = {"test1", "10.6.0.0/29", "", true, false};
+    EXPECT_EQ(create("b"), "10.6.0.2");
+    EXPECT_TRUE(has_ports("test0").value_or(false));
+}
+
+TEST_F(TaskNetworkTest, AFlushDoesNotOpenAPortThatTheOperatorClosed) {
+    bridge_.subnet_ipv6 = "fd00:5::/64";
+    create("a", {{"", 80, 80}});
+    ASSERT_EQ(shell("exec 2>/dev/null; iptables -A NOMAD-ADMIN -s 10.9.0.2 -j DROP; ip6tables -A NOMAD-ADMIN "
+                    "-j DROP"),
+              "");
+    ASSERT_TRUE(repair_firewall());
+    // The last leaves what an older version does when it rebuilds the rules.
+    for (const std::string flush :
+         {"$p -F; $p -X; $p -t nat -F", "$p -F", "$p -F NOMAD-ADMIN; $p -D DROVER-FORWARD 2"}) {
+        SCOPED_TRACE(flush);
+        ASSERT_EQ(shell("for p in iptables ip6tables; do " + flush + "; done"), "");
+        EXPECT_TRUE(repair_firewall());
+        EXPECT_EQ(exposure(), "-A NOMAD-ADMIN -s 10.9.0.2/32 -j DROP\n2\n");
+        EXPECT_EQ(exposure("ip6tables"), "-A NOMAD-ADMIN -j DROP\n2\n");
+    }
+
+    // A new endpoint restores the rules too, but not those that the operator has deleted.
+    ASSERT_EQ(shell("iptables -F NOMAD-ADMIN"), "");
+    EXPECT_TRUE(repair_firewall());
+    ASSERT_EQ(shell("iptables -F; ip6tables -F"), "");
+    EXPECT_EQ(create("b"), "10.5.0.3");
+    EXPECT_EQ(exposure(), "2\n");
+    EXPECT_EQ(exposure("ip6tables"), "-A NOMAD-ADMIN -j DROP\n2\n");
+}
+
+TEST_F(TaskNetworkTest, PortsStayClosedWhileTheOperatorsRulesCannotBeRestored) {
+    create("a", {{"", 80, 80}});
+    for (const char* flush : {"iptables -F; iptables -X", "iptables -F"}) {
+        SCOPED_TRACE(flush);
+        ASSERT_EQ(shell("iptables -N OWN; iptables -A OWN -j DROP; iptables -A NOMAD-ADMIN -j OWN"), "");
+        ASSERT_TRUE(repair_firewall());
+        ASSERT_EQ(shell(flush), "");
+        const auto repaired = repair_firewall();
+        ASSERT_FALSE(repaired);
+        const auto& message = repaired.error().message();
+        EXPECT_NE(message.find("OWN"), std::string::npos) << message;
+        EXPECT_NE(message.find("`iptables -N NOMAD-ADMIN`"), std::string::npos) << message;
+        EXPECT_EQ(create("b", {{"", 81, 81}}), message);
+        EXPECT_FALSE(HostState::lock().value().find("b"));
+        EXPECT_EQ(exposure(), "0\n");
+
+        ASSERT_EQ(shell("iptables -N NOMAD-ADMIN"), "");
+        EXPECT_TRUE(repair_firewall());
+        EXPECT_EQ(exposure(), "2\n");
+    }
+}
+
+TEST_F(TaskNetworkTest, TheOperatorsRulesAreRestoredWithoutEndpoints) {
+    create("a");
+    ASSERT_EQ(shell("iptables -A NOMAD-ADMIN -j DROP"), "");
+    ASSERT_TRUE(repair_firewall());
+    ASSERT_TRUE(remove_task_network("/run/a"));
+    ASSERT_EQ(shell("iptables -F; iptables -X"), "");
+    EXPECT_TRUE(repair_firewall());
+    EXPECT_EQ(exposure(), "-A NOMAD-ADMIN -j DROP\n0\n");
+}
+
 TEST_F(TaskNetworkTest, Ipv6ForwardingKeepsRouterAdvertisementsOnTheUplink) {
     ASSERT_EQ(shell("ip link add out0 up type bridge"), "");
     bridge_.subnet_ipv6 = "fd00:5::/64";
     EXPECT_EQ(create("a", {{"fd00::1", 80, 80}}), "10.5.0.2");
     EXPECT_EQ(shell("cd /proc/sys/net/ipv6/conf; cat out0/forwarding out0/accept_ra test0/accept_ra"),
               "1\n2\n0\n");
+}
+
+TEST_F(TaskNetworkTest, ATrialChangesNothingOnTheHost) {
+    bridge_.subnet_ipv6 = "fd00:5::/64";
+    bridge_.resolver = "127.0.0.1";
+    const std::string host =
+        "ip link; iptables-save | sed '/^#/d'; find /run -mindepth 1 ! -name xtables.lock; "
+        "cat /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding";
+    const auto before = shell(host);
+    const auto tried = try_bridge(bridge_);
+    EXPECT_TRUE(tried) << tried.error().message();
+    EXPECT_EQ(shell(host), before);
+}
+
+TEST_F(TaskNetworkTest, ATrialTellsMissingModulesFromATimeout) {
+    ASSERT_EQ(::mount("tmpfs", "/usr/local/sbin", "tmpfs", 0, nullptr), 0);
+    const auto fail_with = [&](const std::string& output) {
+        EXPECT_TRUE(write_file("/usr/local/sbin/iptables-restore",
+                               "#!/bin/sh\necho '" + output + "' >&2; exit 4\n", 0755));
+        const auto tried = try_bridge(bridge_);
+        return tried ? Error() : tried.error();
+    };
+    const auto error = fail_with("Extension addrtype revision 0 not supported");
+    EXPECT_EQ(error.code(), Code::Unknown);
+    for (const char* part : {"addrtype", "kernel-modules-extra"})
+        EXPECT_NE(error.message().find(part), std::string::npos) << error.message();
+    EXPECT_EQ(fail_with("Another app is currently holding the xtables lock.").code(), Code::DeadlineExceeded);
+    EXPECT_EQ(::umount("/usr/local/sbin"), 0);
 }
 
 TEST_F(TaskNetworkTest, OnlyDeadNetworksAreRemoved) {

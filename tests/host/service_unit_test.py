@@ -33,9 +33,9 @@ class ServiceUnit(unittest.TestCase):
         with Machine() as self.machine:
             install(self.machine)
             self.cluster = Cluster(self.machine)
-            for step in (self.submit, self.restart, self.upgrade, self.kill, self.reload, self.stop_and_start,
-                         self.break_config, self.stop_job, self.remove_and_purge, self.start_without_an_address,
-                         self.power_off):
+            for step in (self.check_order, self.submit, self.restart, self.upgrade, self.kill, self.reload,
+                         self.stop_and_start, self.break_config, self.stop_job, self.remove_and_purge,
+                         self.start_without_an_address, self.power_off):
                 print(step.__name__, flush=True)
                 step()
 
@@ -56,6 +56,11 @@ class ServiceUnit(unittest.TestCase):
         self.assertEqual(lines, [str(number) for number in range(len(lines))])
         self.assertEqual(self.task_and_plugin(), self.pids)
         self.assertEqual(self.cluster.task_state(self.alloc)["Restarts"], 0)
+
+    def check_order(self) -> None:
+        for unit in ("drover", "drover-tasks"):
+            after = self.machine.run(f"systemctl show -p After --value {unit}").split()
+            self.assertLessEqual({"autofs.service", "nss-user-lookup.target"}, set(after))
 
     def submit(self) -> None:
         self.job = str(uuid.uuid4())
@@ -116,6 +121,11 @@ class ServiceUnit(unittest.TestCase):
         self.submit()
         self.machine.run(f"mkdir {NEIGHBOUR}; setsid sleep 9999 &> /dev/null < /dev/null &\n"
                          f"echo $! > {NEIGHBOUR}/cgroup.procs")
+        self.machine.run("/var/lib/dpkg/info/drover.prerm remove")
+        self.assertEqual(self.agent_pid(), "0")
+        self.machine.run("/var/lib/dpkg/info/drover.postinst configure 0.2.0")
+        self.wait_for_new_agent("0")
+        self.assert_task_undisturbed()
         self.assertIn("apt purge drover", self.machine.run("dpkg --remove drover"))
         self.assertEqual(self.task_and_plugin(), self.pids)
         self.machine.run("dpkg --purge drover")
@@ -123,7 +133,8 @@ class ServiceUnit(unittest.TestCase):
         self.machine.run(f"rm /etc/drover.d/parent.hcl; rmdir /etc/drover.d; kill $(cat {NEIGHBOUR}/cgroup.procs)")
         self.machine.wait_until(f"rmdir {NEIGHBOUR} /sys/fs/cgroup/batch")
         left = self.machine.run("iptables-save; ip link; findmnt -rn; systemctl list-units --no-legend\n"
-                                "find /sys/fs/cgroup /run /var/lib /usr/libexec /root/.config -maxdepth 2")
+                                "find /sys/fs/cgroup /run /var/lib /usr/libexec /root/.config -maxdepth 2\n"
+                                "find /etc/systemd/system")
         self.assertEqual([line for line in left.splitlines() if re.search("(?i)drover|nomad|/batch", line)], [])
 
     def start_without_an_address(self) -> None:
