@@ -184,7 +184,10 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
     alloc.clear_handover();
     alloc.clear_previous_disk();
     alloc.clear_followup_eval_id();
-    if (!stopping) {
+    // Without this reason, a gang that has failed for good would look as if it were recovering.
+    const bool ended_its_gang = source_ == Source::Servers && seen.stop_reason() == model::STOP_GANG_FAILED &&
+                                has(state, Feature::NodeFaults);
+    if (!stopping && !ended_its_gang) {
         alloc.clear_next_allocation();
         alloc.clear_desired_description();
         alloc.clear_stop_reason();

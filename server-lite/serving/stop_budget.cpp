@@ -108,7 +108,8 @@ void StopBudget::add(const ServiceReplica& replica, const model::TaskGroup& grou
     const bool steady = serving && !(started_after_failure(*record.alloc) &&
                                      min_uptime(*record.alloc, operation_.now) < settle_time(group));
     if (serving) serving_.insert(id);
-    if (steady && !untried && !has_task_down(record)) proven_.insert(id);
+    if (steady && !has_task_down(record)) intact_.insert(id);
+    if (intact_.contains(id) && !untried) proven_.insert(id);
     if (deploying && record.brief.healthy.has_value()) unhealthy_ = replica;
 
     // Those that are to be drained must not wait for each other.
@@ -177,8 +178,9 @@ std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
         return StopRefusal{cause, own->second};
     };
     if (others_in(unavailable_) >= limit_) return refuse(StopRefusal::BudgetUsed);
-    if (keeps_one_ && !own->second.extra && others_in(proven_.contains(id) ? proven_ : serving_) == 0)
-        return refuse(StopRefusal::LastServing);
+    // The one that remains must serve at least as reliably.
+    const auto& peers = proven_.contains(id) ? proven_ : intact_.contains(id) ? intact_ : serving_;
+    if (keeps_one_ && !own->second.extra && others_in(peers) == 0) return refuse(StopRefusal::LastServing);
     return {};
 }
 
@@ -187,6 +189,7 @@ void StopBudget::take(const AllocRecord& record) {
     unavailable_.insert(record.brief.id);
     unproven_.insert(record.brief.id);
     serving_.erase(record.brief.id);
+    intact_.erase(record.brief.id);
     proven_.erase(record.brief.id);
 }
 

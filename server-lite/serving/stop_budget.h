@@ -53,7 +53,8 @@ class StopBudget {
     std::map<std::string_view, ServiceReplica> replicas_;  // by allocation ID, like the sets
     std::set<std::string_view> unavailable_;               // they use the budget
     std::set<std::string_view> serving_;
-    std::set<std::string_view> proven_;        // serving, and have shown that they stay up
+    std::set<std::string_view> intact_;        // serving steadily, with all of their main tasks
+    std::set<std::string_view> proven_;        // intact, and have shown that they stay up
     std::optional<ServiceReplica> unhealthy_;  // in the active deployment
     bool limits_unproven_ = false;             // the update's version has not been healthy yet
     std::set<std::string_view> unproven_;      // replicas that it has replaced meanwhile

@@ -10,7 +10,7 @@ import sys
 import unittest
 from typing import Iterator
 
-from drover import job, task, wait_for
+from drover import Agent, job, task, wait_for
 from servers import Server, agree, health, wait_voters
 
 

@@ -374,8 +374,11 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
     const auto may_be_ahead = [&](const auto& one) {
         return one.second->namespace_() != team && one.second->priority() >= job.priority();
     };
+    // Only a covered job can reclaim a GPU from a borrower. Others wait for that borrower's team.
     const auto is_own_or_borrows = [&](const Unit& unit) {
-        return unit.is_batch() && (unit.team() == team || !after.is_covered(unit));
+        const bool is_earlier = unit.create_index < job.job_modify_index();
+        return unit.is_batch() &&
+               (unit.team() == team || (!after.is_covered(unit) && (!is_earlier || after.covers(request))));
     };
     const bool is_covered_service = request.is_service() && after.covers(request);
     const bool awaits_other_team = !is_covered_service && (std::ranges::any_of(after.blocked, may_be_ahead) ||
