@@ -116,10 +116,11 @@ class ClientAgent::Impl {
     mutable std::mutex node_mutex_;
     std::shared_ptr<const model::Node> node_;
     std::unique_ptr<NodeMetadata> metadata_;
-    ReportedConditions conditions_{[this] { change_node([this](model::Node& own) { conditions_.apply(own); }); }};
+    ReportedConditions conditions_{
+        [this] { change_node([this](model::Node& own) { conditions_.apply(own); }); }};
     bool bridge_works_ = false;  // only check_bridge() uses it
 
-    std::mutex machine_mutex_;  // guards the next three; taken before node_mutex_
+    std::mutex machine_mutex_;             // guards the next three; taken before node_mutex_
     model::Node machine_{*options_.node};  // the fingerprint, from which describe_node() derives the node
     fingerprint::Refresher refresher_{*options_.config};
     LostAddresses lost_addresses_;

@@ -52,7 +52,8 @@ bool is_wanted(const Input& input, const std::string& detector) {
         return names;
     };
     const auto allowed = list("fingerprint.allowlist");
-    return !list("fingerprint.denylist").contains(detector) && (allowed.empty() || allowed.contains(detector));
+    return !list("fingerprint.denylist").contains(detector) &&
+           (allowed.empty() || allowed.contains(detector));
 }
 
 }  // namespace drover::fingerprint

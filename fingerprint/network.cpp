@@ -247,10 +247,11 @@ Status detect_network(const Input& input, model::Node& node) {
     if (!own.empty())
         set_attribute(node, "unique.network.ip-address", own.front().ip);
     else
-        model::add_condition(node, {model::ConditionKind::NoAddress, "",
-                                    name.empty() ? "it has no route, and does not have its advertised address. Set "
-                                                   "client.network_interface"
-                                                 : fmt::format("interface {} has no address", name)});
+        model::add_condition(node,
+                             {model::ConditionKind::NoAddress, "",
+                              name.empty() ? "it has no route, and does not have its advertised address. Set "
+                                             "client.network_interface"
+                                           : fmt::format("interface {} has no address", name)});
 
     for (const auto& interface : interfaces) {
         model::NodeNetworkResource out;

@@ -278,7 +278,8 @@ void AllocMachine::on(const alloc_event::Acknowledged& acknowledged) {
     // An acknowledgement is final only if the allocation has terminated. Check the phase as well as the
     // status, because the status becomes "failed" as soon as one task fails.
     const bool end_reported = phase_ == Phase::Stuck || phase_ == Phase::Ended;
-    const bool final = end_reported && (spec_.reported || acknowledged.client_status == status(tasks_).status);
+    const bool final =
+        end_reported && (spec_.reported || acknowledged.client_status == status(tasks_).status);
     if (record_.acknowledged() == final) return;
     record_.set_acknowledged(final);
     persist();

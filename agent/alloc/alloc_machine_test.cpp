@@ -480,8 +480,9 @@ TEST(AllocMachine, GivesBackOnlyUnstartedWorkAfterFiveMinutesOfWaitingForTheNode
     for (const bool has_started : {false, true}) {
         Harness h({"main", "other"});
         h.spec.may_give_back = true;
-        for (const AllocInput& input : {AllocInput(Updated{h.spec}), AllocInput(Begin{"b1"}), AllocInput(Stored{}),
-                                        AllocInput(DirsBuilt{}), AllocInput(HooksReady{})})
+        for (const AllocInput& input :
+             {AllocInput(Updated{h.spec}), AllocInput(Begin{"b1"}), AllocInput(Stored{}),
+              AllocInput(DirsBuilt{}), AllocInput(HooksReady{})})
             h.step(input);
         for (auto& [name, task] : h.tasks) task.begun = task.in_setup = true;
         if (has_started) h.task("other").started_at_ns = h.now;

@@ -262,9 +262,10 @@ void AllocRegistry::log_event(const LogEvent& event) {
                 task, fmt::format("{} is blocked because the log disk is full: {}", which, event.message));
         sdk::TaskEvent other;
         other.task_name = task;
-        other.message = event.full ? fmt::format("{} is {} because its log files cannot be written: {}",
-                                                 which, event.error_number == EROFS ? "discarded" : "blocked", event.message)
-                                   : fmt::format("{} has resumed: its log files can be written again", which);
+        other.message =
+            event.full ? fmt::format("{} is {} because its log files cannot be written: {}", which,
+                                     event.error_number == EROFS ? "discarded" : "blocked", event.message)
+                       : fmt::format("{} has resumed: its log files can be written again", which);
         runner->driver_event(other);
     });
 }

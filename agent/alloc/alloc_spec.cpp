@@ -61,7 +61,8 @@ bool is_urgent_stop(const model::Allocation& alloc) {
 
 bool has_final_report(const model::Allocation& alloc) {
     const auto is_dead = [](const auto& task) { return task.second.state() == model::kTaskStateDead; };
-    const bool given_up = alloc.client_status() == model::kAllocClientLost || alloc.desired_transition().force_stop();
+    const bool given_up =
+        alloc.client_status() == model::kAllocClientLost || alloc.desired_transition().force_stop();
     return model::client_terminal(alloc) && !given_up && !alloc.task_states().empty() &&
            std::ranges::all_of(alloc.task_states(), is_dead);
 }
@@ -100,8 +101,8 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_ti
         spec.error = fmt::format("job has no task group {:?}", alloc.task_group());
         return spec;
     }
-    const bool inherits_disk =
-        alloc.handover().resumes() || (group->ephemeral_disk().sticky() && !alloc.previous_allocation().empty());
+    const bool inherits_disk = alloc.handover().resumes() ||
+                               (group->ephemeral_disk().sticky() && !alloc.previous_allocation().empty());
     spec.may_give_back =
         alloc.job().type() == model::kJobTypeBatch && !inherits_disk && model::has_fault_requeue_left(alloc);
     spec.shutdown_delay_ns = group->shutdown_delay();

@@ -250,7 +250,8 @@ void Stream::allocate_ahead(uint64_t size, size_t bytes) {
 
 void Stream::discard(Scratch& scratch) const {
     const size_t bytes = waiting();
-    if (bytes > 0 && ::read(fifo_, scratch.bytes, bytes < kScratchBytes ? bytes : kScratchBytes) > 0) scratch.forget();
+    if (bytes > 0 && ::read(fifo_, scratch.bytes, bytes < kScratchBytes ? bytes : kScratchBytes) > 0)
+        scratch.forget();
 }
 
 size_t Stream::drain(Scratch& scratch) {

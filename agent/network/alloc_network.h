@@ -68,7 +68,8 @@ class AllocNetworks {
     void join();  // waits for what was posted; nothing more is done
     // Repairs the bridge's rules and links, and calls `repaired` with the result: now, and periodically until
     // `io` stops.
-    void watch_firewall(boost::asio::io_context& io, const std::function<void(const Status&)>& repaired) const;
+    void watch_firewall(boost::asio::io_context& io,
+                        const std::function<void(const Status&)>& repaired) const;
 
     // The namespace of the allocation if it is ready and still there: nothing is touched.
     std::optional<AllocNetwork> find(const std::string& alloc_id) const;

@@ -47,7 +47,8 @@ void drop_replaced(std::vector<Write>& writes) {
     std::set<std::tuple<Write::Kind, std::string, std::string>> later;
     std::vector<Write> kept;
     for (auto write = writes.rbegin(); write != writes.rend(); ++write)
-        if (later.emplace(write->kind, write->alloc_id, write->name).second) kept.push_back(std::move(*write));
+        if (later.emplace(write->kind, write->alloc_id, write->name).second)
+            kept.push_back(std::move(*write));
     std::ranges::reverse(kept);
     writes = std::move(kept);
 }

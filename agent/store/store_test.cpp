@@ -4,14 +4,14 @@
 // killed.
 #include "agent/store/store.h"
 
-#include <csignal>
-#include <future>
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <csignal>
+#include <future>
 
 #include "base/clock.h"
 #include "base/files.h"

@@ -87,7 +87,7 @@ struct SetupFailed {
     model::TaskEvent event;  // "Setup Failure", "Failed Validation", "Driver Failure"
     Retry retry = Retry::No;
 };
-struct AwaitsNode {       // during SETUP: something of the node, such as a volume, does not respond
+struct AwaitsNode {      // during SETUP: something of the node, such as a volume, does not respond
     std::string reason;  // empty when the wait has ended
 };
 struct Started {
@@ -190,18 +190,16 @@ struct Abort {
 };  // the allocation could not be set up: dead and failed, never started
 }  // namespace task_event
 
-using TaskInput =
-    std::variant<task_event::Restarted, task_event::GateOpened, task_event::SetupDone,
-                 task_event::SetupFailed, task_event::Started, task_event::StartFailed,
-                 task_event::StartUnknown, task_event::Recovered, task_event::RecoverFailed,
-                 task_event::RecoverRefused, task_event::DriverLost, task_event::DriverReady,
-                 task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
-                 task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal,
-                 task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort,
-                 task_event::NodeShutdown, task_event::Interrupt, task_event::Unreachable, task_event::Listed,
-                 task_event::DestroyFailed, task_event::AllowAbandon, task_event::Reachability,
-                 task_event::ForbidStart, task_event::Preempted, task_event::OomKills, task_event::Used,
-                 task_event::AwaitsNode>;
+using TaskInput = std::variant<
+    task_event::Restarted, task_event::GateOpened, task_event::SetupDone, task_event::SetupFailed,
+    task_event::Started, task_event::StartFailed, task_event::StartUnknown, task_event::Recovered,
+    task_event::RecoverFailed, task_event::RecoverRefused, task_event::DriverLost, task_event::DriverReady,
+    task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
+    task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal, task_event::ServerContact,
+    task_event::Note, task_event::Remember, task_event::Abort, task_event::NodeShutdown,
+    task_event::Interrupt, task_event::Unreachable, task_event::Listed, task_event::DestroyFailed,
+    task_event::AllowAbandon, task_event::Reachability, task_event::ForbidStart, task_event::Preempted,
+    task_event::OomKills, task_event::Used, task_event::AwaitsNode>;
 
 // ---- actions, to be performed in order
 

@@ -177,10 +177,12 @@ void TaskStarter::decode_config() {
 }
 
 void TaskStarter::setup_failed(model::TaskEvent event, Retry retry) {
-    if (task_.deps().store.fault().empty()) return task_.input(task_event::SetupFailed{std::move(event), retry});
+    if (task_.deps().store.fault().empty())
+        return task_.input(task_event::SetupFailed{std::move(event), retry});
     // Whichever step has failed, the broken disk may be the cause, and no other attempt could start here.
     event = events::as_node_fault(std::move(event));
-    if (model::runs_to_completion(task_.alloc()->job().type())) event = events::as_interruption(std::move(event));
+    if (model::runs_to_completion(task_.alloc()->job().type()))
+        event = events::as_interruption(std::move(event));
     task_.input(task_event::SetupFailed{std::move(event), Retry::No});
 }
 

@@ -28,7 +28,8 @@ constexpr std::array<ConditionForm, 15> kConditionForms = {{
      {"state-unwritable", Withheld::Everything, true, "node cannot write its state",
       "cannot write its state"},
      "unique.condition.state-unwritable",
-     "The node cannot write its state, and takes no new work: {1}. To find the disk's fault, run on it: dmesg"},
+     "The node cannot write its state, and takes no new work: {1}. To find the disk's fault, run on it: "
+     "dmesg"},
     {ConditionKind::CheckFailing,
      {"node-check-failing", Withheld::Everything, true, "node check failing", "fails its check"},
      kNodeCheckFailure,
@@ -250,7 +251,8 @@ std::set<std::string> port_addresses(const Allocation& alloc) {
     for (const auto& port : alloc.allocated_resources().shared().ports()) addresses.insert(port.host_ip());
     for (const auto& [name, task] : alloc.allocated_resources().tasks())
         for (const auto& network : task.networks())
-            if (network.reserved_ports_size() + network.dynamic_ports_size() > 0) addresses.insert(network.ip());
+            if (network.reserved_ports_size() + network.dynamic_ports_size() > 0)
+                addresses.insert(network.ip());
     addresses.erase("");
     return addresses;
 }

@@ -156,7 +156,8 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
             return as("capacity", "waiting for a host volume that is unavailable");
         for (const auto& [label, nodes] : metric.dimension_exhausted())
             if (const auto* rule = model::rule_with_label(label))
-                return as("capacity", fmt::format("waiting for a node that {}; see drover health", rule->clause));
+                return as("capacity",
+                          fmt::format("waiting for a node that {}; see drover health", rule->clause));
     }
     if (forecast.outcome() == model::Forecast::FITS && !forecast.description().empty())
         return as(forecast.reclaims() ? "capacity" : "nodes", forecast.description());

@@ -114,7 +114,8 @@ class TaskControl {
     virtual const client::TaskRecord& record() const = 0;
     virtual StopRequest stop_request() const = 0;
     virtual void emit_event(model::TaskEvent event) = 0;
-    // Shows why the start waits for something of the node; "" ends the wait. A long one may end the allocation.
+    // Shows why the start waits for something of the node; "" ends the wait. A long one may end the
+    // allocation.
     virtual void await_node(const std::string& reason) = 0;
     virtual void add_usage(const model::RunUsage& more) = 0;
     virtual int64_t deadline() const = 0;  // of the current time limit, in Unix ns; 0 without one

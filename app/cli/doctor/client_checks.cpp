@@ -22,11 +22,10 @@ namespace {
 Result<model::Node> read_registered_node(const Host& host, const std::string& state_dir) {
     DROVER_TRY(const auto id, read_file(state_dir + "/client-id"));
     DROVER_TRY(const auto secret, read_file(state_dir + "/secret-id"));
-    DROVER_TRY(const auto response,
-               http::Client({.unix_socket = host.config.data_dir() + "/agent.sock"})
-                   .call({.url = fmt::format("http://localhost/v1/node/{}", trim(id)),
-                          .headers = {{"X-Nomad-Token", std::string(trim(secret))}}},
-                         10 * kSecond));
+    DROVER_TRY(const auto response, http::Client({.unix_socket = host.config.data_dir() + "/agent.sock"})
+                                        .call({.url = fmt::format("http://localhost/v1/node/{}", trim(id)),
+                                               .headers = {{"X-Nomad-Token", std::string(trim(secret))}}},
+                                              10 * kSecond));
     if (response.status != 200) return Error(Code::Unavailable, response.body);
     model::Node node;
     DROVER_CHECK(model::json::decode(response.body, node));
@@ -46,14 +45,18 @@ void check_conditions(const Host& host, AgentState agent, const model::Node& fin
             conditions.push_back({Kind::StateUnwritable, "", std::move(fault)});
     // Other checks find these without an agent, and know more about their remedies.
     std::erase_if(conditions, [](const model::NodeCondition& one) {
-        return one.kind == Kind::DiskPressure || one.kind == Kind::VolumeUnavailable || one.kind == Kind::CdiMissing;
+        return one.kind == Kind::DiskPressure || one.kind == Kind::VolumeUnavailable ||
+               one.kind == Kind::CdiMissing;
     });
     for (const auto& condition : conditions)
-        report.problem(condition.rule().withheld == model::Withheld::Everything ? Severity::Error : Severity::Warning,
-                       "node", fmt::format("{}: {}", condition.rule().name, model::describe(condition)),
-                       "The condition ends with its cause. See docs/operating/health.md.");
-    if (host.root && fingerprinted.attributes().contains("cpu.frequency.guessed") && client.cpu_total_compute() == 0)
-        report.note("node", "the cores' speed is unknown, so each counts as 1000 MHz; set client.cpu_total_compute");
+        report.problem(
+            condition.rule().withheld == model::Withheld::Everything ? Severity::Error : Severity::Warning,
+            "node", fmt::format("{}: {}", condition.rule().name, model::describe(condition)),
+            "The condition ends with its cause. See docs/operating/health.md.");
+    if (host.root && fingerprinted.attributes().contains("cpu.frequency.guessed") &&
+        client.cpu_total_compute() == 0)
+        report.note("node",
+                    "the cores' speed is unknown, so each counts as 1000 MHz; set client.cpu_total_compute");
 }
 
 void check_node(const Host& host, AgentState agent, Report& report) {

@@ -158,10 +158,11 @@ void check_nvidia_setup(const Host& host, const PluginProbe& probe, Report& repo
             uncovered.push_back(ids->second.text());
     }
     if (!uncovered.empty())
-        report.problem(Severity::Warning, "devices",
-                       "these GPUs have no CDI specification, so oci tasks cannot use them: " + join(uncovered, ", "),
-                       "Install NVIDIA's container toolkit, and run `nvidia-ctk cdi generate "
-                       "--output=/etc/cdi/nvidia.yaml`.");
+        report.problem(
+            Severity::Warning, "devices",
+            "these GPUs have no CDI specification, so oci tasks cannot use them: " + join(uncovered, ", "),
+            "Install NVIDIA's container toolkit, and run `nvidia-ctk cdi generate "
+            "--output=/etc/cdi/nvidia.yaml`.");
     if (!host.config.client().options().contains("gpu.visible_devices"))
         report.note("devices",
                     "CUDA_VISIBLE_DEVICES holds UUIDs, which some versions of vLLM and DeepSpeed reject.\n"

@@ -103,8 +103,8 @@ int NodeView::list() {
     for (const auto& node : *nodes)  // not a column, since scripts read the table
         for (const auto& condition : model::conditions_of(node))
             if (condition.rule().withheld == model::Withheld::Everything && node.status() == "ready")
-                in_.io.error_line(fmt::format("Node {} {}, and takes no new work; see drover health", node.name(),
-                                              condition.rule().clause));
+                in_.io.error_line(fmt::format("Node {} {}, and takes no new work; see drover health",
+                                              node.name(), condition.rule().clause));
     show_next_page(in_, *reply);
     ui_hint(in_, client_, "View and manage Nomad clients", "/ui/clients");
     return kExitOk;

@@ -35,7 +35,8 @@ std::pair<std::string, std::string> node_state(const model::NodeListStub& node,
     const auto closes_node = [](const model::NodeCondition& condition) {
         return condition.rule().withheld == model::Withheld::Everything;
     };
-    if (node.scheduling_eligibility() != "eligible" || std::ranges::any_of(model::conditions_of(node), closes_node))
+    if (node.scheduling_eligibility() != "eligible" ||
+        std::ranges::any_of(model::conditions_of(node), closes_node))
         return {busy ? "drng" : "drain", busy ? "draining" : "drained"};
     if (!busy) return {"idle", "idle"};
     if (used->second < node.node_resources().cpu().reservable_cpu_cores_size()) return {"mix", "mixed"};
@@ -48,7 +49,8 @@ constexpr const char* kNoReason = "none";
 std::string node_reason(const model::NodeListStub& node) {
     if (node.status() != "ready") return "Not responding";
     std::vector<std::string> reasons;
-    if (node.scheduling_eligibility() != "eligible") reasons.emplace_back(node.drain() ? "draining" : "ineligible");
+    if (node.scheduling_eligibility() != "eligible")
+        reasons.emplace_back(node.drain() ? "draining" : "ineligible");
     for (const auto& condition : model::conditions_of(node))
         if (condition.rule().withheld != model::Withheld::Nothing &&
             std::ranges::count(reasons, condition.rule().name) == 0)
@@ -78,8 +80,9 @@ std::string gres_text(const model::NodeListStub& node) {
         const auto type = std::ranges::find_if(
             words, [](const auto& word) { return word.find_first_of("0123456789") != std::string::npos; });
         if (model::is_accelerator(group) && !model::parent_group(node.node_resources(), group))
-            parts.push_back(fmt::format("{}:{}{}", group.type(), type == words.end() ? "" : *type + ":",
-                                        std::ranges::count_if(group.instances(), &model::NodeDevice::healthy)));
+            parts.push_back(
+                fmt::format("{}:{}{}", group.type(), type == words.end() ? "" : *type + ":",
+                            std::ranges::count_if(group.instances(), &model::NodeDevice::healthy)));
     }
     return parts.empty() ? "(null)" : join(parts, ",");
 }
@@ -143,7 +146,8 @@ Result<int> sinfo(Call& call) {
     DROVER_TRY(const auto columns, parse_columns(options.text("format", usual)));
     for (const auto& column : columns)
         if (!node_headings().contains(column.field))
-            return options.invalid("format", "only the fields %P %R %a %l %L %D %t %T %N %n %o %c %m %G %f %E");
+            return options.invalid("format",
+                                   "only the fields %P %R %a %l %L %D %t %T %N %n %o %c %m %G %f %E");
     const auto line = [&](NodeFields fields) {
         std::string text;
         for (const auto& column : columns) text += column.cell(fields[column.field], options.has("format"));

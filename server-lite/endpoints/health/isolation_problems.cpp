@@ -140,8 +140,8 @@ std::string describe_disk_pressure(const State& state, const model::NodeReport& 
                                         short_id(volume->id()), amount));
     }
     return fmt::format("The disk is nearly {}, so the node takes no new work.",
-                       report.short_of_inodes() ? "out of inodes" : "full") + others +
-           (users.empty() ? " Free space or inodes there." : " Largest: " + join(users, ", "));
+                       report.short_of_inodes() ? "out of inodes" : "full") +
+           others + (users.empty() ? " Free space or inodes there." : " Largest: " + join(users, ", "));
 }
 
 }  // namespace drover::server

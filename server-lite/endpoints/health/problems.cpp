@@ -183,13 +183,15 @@ void add_conditions(const State& state, const model::Node& node, const model::No
                     const std::function<bool(std::string_view)>& may_read, const ProblemSubject& subject) {
     using Kind = model::ConditionKind;
     for (auto& condition : model::conditions_of(node)) {
-        const bool of_volume = condition.kind == Kind::VolumeUnavailable || condition.kind == Kind::VolumeReplaced;
+        const bool of_volume =
+            condition.kind == Kind::VolumeUnavailable || condition.kind == Kind::VolumeReplaced;
         if (of_volume && !name_volume(state, node, may_read, condition.subject)) continue;
         // A node that is initializing may still be waiting for its drivers.
         if (condition.kind == Kind::DriverUnhealthy && node.status() != model::kNodeStatusReady) continue;
         subject.add(condition.rule().name, condition.rule().critical ? kSeverityCritical : kSeverityWarning,
-                    condition.kind == Kind::DiskPressure && report ? describe_disk_pressure(state, *report, may_read)
-                                                                   : model::describe(condition));
+                    condition.kind == Kind::DiskPressure && report
+                        ? describe_disk_pressure(state, *report, may_read)
+                        : model::describe(condition));
     }
 }
 
@@ -203,7 +205,8 @@ void add_evacuation_problems(const State& state, const model::Node& node, int64_
                 .add("drain-waiting", kSeverityWarning,
                      fmt::format(
                          "Allocation {:.8} should leave its {} on node {:?}, but fits nowhere else: {}",
-                         record->brief.id, has_evacuated_device(state, *record) ? "device" : "address", node.name(), unmovable.at(record)));
+                         record->brief.id, has_evacuated_device(state, *record) ? "device" : "address",
+                         node.name(), unmovable.at(record)));
 }
 
 void add_gpu_overuse(const State& state, const model::Node& node, const Heartbeats::Received& received,
@@ -286,7 +289,8 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
         }
         add_restore_problems(state, *node, subject);
         const auto found = reports.find(node->id());
-        add_conditions(state, *node, found == reports.end() ? nullptr : &found->second->report, may_read, subject);
+        add_conditions(state, *node, found == reports.end() ? nullptr : &found->second->report, may_read,
+                       subject);
         if (any_isolated) add_runtime_problem(state, *node, subject);
         if (found == reports.end()) return;
         add_clock_problem(subject, found->second->report.time(), found->second->time);

@@ -56,7 +56,8 @@ void add_conditions(NodeCache::Entry& entry) {
     std::erase_if(conditions, [](const model::NodeCondition& one) {
         return !one.rule().label && one.kind != model::ConditionKind::AddressGone;
     });
-    if (!conditions.empty()) entry.conditions = std::make_shared<model::NodeConditions>(std::move(conditions));
+    if (!conditions.empty())
+        entry.conditions = std::make_shared<model::NodeConditions>(std::move(conditions));
 }
 
 // Builds the cache for `state`, reusing the entries in `last` for unchanged nodes. Stored nodes are immutable

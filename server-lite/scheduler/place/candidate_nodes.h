@@ -29,7 +29,7 @@ struct CandidateNode {
     bool drain_ahead = false;   // an announced drain would interrupt the job
     bool disk_pressure = false;
     const model::NodeConditions* conditions = nullptr;  // owned by the NodeCache
-    const char* closed = nullptr;  // why the node takes no new allocation of the job
+    const char* closed = nullptr;                       // why the node takes no new allocation of the job
 
     const std::string& id() const { return node->id(); }
     bool reserved() const { return reserved_from != 0; }

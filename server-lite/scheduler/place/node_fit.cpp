@@ -27,7 +27,8 @@ bool relieves_disk(const GroupView& group, const CandidateNode& node, const Node
 const char* node_fault(const GroupView& group, const CandidateNode& node, const NodeUsage& usage) {
     if (group.volumes.has_volumes() && group.volumes.fault_on(*node.node)) return kVolumeFault;
     if (node.disk_pressure && !relieves_disk(group, node, usage)) return "disk nearly full";
-    if (const auto* condition = node.conditions ? model::find_withholding(*node.conditions, *group.group) : nullptr)
+    if (const auto* condition =
+            node.conditions ? model::find_withholding(*node.conditions, *group.group) : nullptr)
         return condition->rule().label;
     return node.closed;
 }
@@ -52,12 +53,14 @@ Misfit check_properties(const GroupView& group, const model::Node& node) {
 // A task that was given a port at an address which has gone probably listens on all addresses.
 bool is_held_at_lost_address(const CandidateNode& node, const NodeUsage& usage, int64_t port) {
     return node.conditions && std::ranges::any_of(*node.conditions, [&](const model::NodeCondition& one) {
-               return one.kind == model::ConditionKind::AddressGone && usage.ports.contains({one.subject, port});
+               return one.kind == model::ConditionKind::AddressGone &&
+                      usage.ports.contains({one.subject, port});
            });
 }
 
 // Returns the first static port that is not available, or null.
-const model::Port* colliding_port(const GroupView& group, const CandidateNode& candidate, const NodeUsage& usage) {
+const model::Port* colliding_port(const GroupView& group, const CandidateNode& candidate,
+                                  const NodeUsage& usage) {
     if (group.static_ports.empty()) return nullptr;
     const auto& node = *candidate.node;
     const auto reserved = reserved_ports(node);

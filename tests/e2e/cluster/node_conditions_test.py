@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 from disks_test import Disk
-from drover import Agent, job, task, wait_for
+from drover import Agent, event_types, job, task, wait_for
 from network import Network
 from servers import Server, health
 
@@ -32,10 +32,11 @@ class NodeConditions(unittest.TestCase):
             disk = Disk(worker)
             worker.start()
             ends, starts, beats = (Path(worker.dir, name) for name in ("ends", "starts", "beats"))
-            server.run_job(job("first", [task(command="/bin/sh", args=[
-                "-c", f"echo >>{starts}; until [ -e {ends} ]; do sleep 0.1; done"])], "batch", **NO_RETRY))
+            wait = f"until [ -e {ends} ]; do sleep 0.1; done"
+            server.run_job(job("first", [task(command="/bin/sh", args=["-c", f"echo >>{starts}; {wait}"])], "batch",
+                               **NO_RETRY))
             server.run_job(job("talks", [task(command="/bin/sh", args=[
-                "-c", f"until [ -e {ends} ]; do sleep 0.1; done; head -c 8000000 /dev/zero; touch {beats}; sleep 999"])]))
+                "-c", f"{wait}; head -c 8000000 /dev/zero; touch {beats}; sleep 999"])]))
             for name in ("first", "talks"):
                 server.wait_running(name, 1)
             os.sync()
@@ -64,7 +65,7 @@ class NodeConditions(unittest.TestCase):
             server.wait_status("second", "complete")
             self.assertNotIn("state-unwritable", problems(server))
             self.assertEqual((starts.read_text(), statuses(server, "first")), ("\n", ["complete"]))
-            self.assertNotIn("Killed", [event["Type"] for event in server.allocs("first")[0]["TaskStates"]["t"]["Events"]])
+            self.assertNotIn("Killed", event_types(server.allocs("first")[0]["TaskStates"]["t"]))
 
     def test_services_follow_a_new_address(self) -> None:
         server_host, worker_host = Network(2).hosts  # neither has a default route

@@ -109,7 +109,8 @@ bool Client::kill_agent() {
                     process.told_to_stop |= process.running && process.task == task;
     if (last_written_) {
         // An end that is neither stored nor reported is unknown.
-        for (const auto& [id, runner] : runners) runner->attempt.repeat_allowed |= runner->attempt.reported_at == 0;
+        for (const auto& [id, runner] : runners)
+            runner->attempt.repeat_allowed |= runner->attempt.reported_at == 0;
         store = *std::exchange(last_written_, std::nullopt);
         model::remove_conditions(node_, model::ConditionKind::StateUnwritable);
     }

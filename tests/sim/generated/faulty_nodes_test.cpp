@@ -138,7 +138,9 @@ TEST_F(FaultyNode, AFailedSetupIsExcusedFiveTimesWithAGrowingDelay) {
 }
 
 TEST_F(FaultyNode, ABrokenDiskReportsExitsAndTakesNoWork) {
-    play("cluster\nrun job=first runs=20 no-requeue\nwait s=5\nbreak-disk node=0\nrun job=a no-requeue\nwait s=60");
+    play(
+        "cluster\nrun job=first runs=20 no-requeue\nwait s=5\nbreak-disk node=0\nrun job=a no-requeue\nwait "
+        "s=60");
     EXPECT_EQ(cluster_->state()->summary("default", "first")->outcome(), "succeeded");
     EXPECT_NE(problems().find("state-unwritable"), std::string::npos) << problems();
     EXPECT_NE(queue_reason().find("node n0 cannot write its state"), std::string::npos) << queue_reason();
@@ -158,8 +160,8 @@ TEST_F(FaultyNode, ARunThatWaitsForItsNodeReturnsToTheQueueAtNoCost) {
 
 TEST_F(FaultyNode, OnlyServicesAndSystemJobsLeaveALostAddress) {
     for (const std::string type : {"service", "system", "batch"}) {
-        play(fmt::format("cluster\nrun job=a type={} port {}\nwait s=30\nchange-address node=0\nwait s=30", type,
-                         type == "batch" ? "runs=100" : ""));
+        play(fmt::format("cluster\nrun job=a type={} port {}\nwait s=30\nchange-address node=0\nwait s=30",
+                         type, type == "batch" ? "runs=100" : ""));
         play("run job=b port runs=100\nwait s=10");
         EXPECT_TRUE(cluster_->state()->job_allocs("default", "b").empty()) << type;
         std::set<std::string> addresses;

@@ -98,8 +98,7 @@ GpuView::GpuView(StatePtr of, int64_t at) : state(std::move(of)), time(at) {
             add_blocked(state->job(eval->namespace_(), eval->job_id()));
     });
     state->nodes.each([&](std::string_view, const NodePtr& node) {
-        const bool may_refuse_work =
-            model::closing_condition(*node) || node->maintenance().has_drain_spec();
+        const bool may_refuse_work = model::closing_condition(*node) || node->maintenance().has_drain_spec();
         if (!node_ready(*node) || may_refuse_work) return;
         auto& open = open_nodes_.emplace_back(OpenNode{node, {}});
         for (const auto& gpu : node->node_resources().devices(0).instances())

@@ -12,7 +12,8 @@ namespace {
 std::map<std::string, double> locks_of(const Attempt& attempt) {
     std::map<std::string, double> locks;
     const auto& given = attempt.alloc->allocated_resources();
-    for (const auto& port : given.shared().ports()) locks[fmt::format("port {}:{}", port.host_ip(), port.value())] = 1;
+    for (const auto& port : given.shared().ports())
+        locks[fmt::format("port {}:{}", port.host_ip(), port.value())] = 1;
     const auto& task = given.tasks().at("main");
     for (const auto core : task.cpu().reserved_cores()) locks[fmt::format("core {}", core)] = 1;
     for (const auto& device : task.devices())

@@ -126,7 +126,8 @@ void Observer::observe_allocs(const State& state) {
         const auto node = state.node(alloc.node_id());
         const bool drained = alloc.desired_transition().migrate() || (node && node->has_drain_strategy());
         attempt.stop_allowed |= (drained && !before) || alloc.desired_status() == model::kAllocDesiredEvict;
-        attempt.stop_allowed |= is_on_evacuated_gpu(state, *record) || serves_at_lost_address(node.get(), *record);
+        attempt.stop_allowed |=
+            is_on_evacuated_gpu(state, *record) || serves_at_lost_address(node.get(), *record);
         for (const auto& client : cluster_.clients)  // the servers may place work before they learn of it
             attempt.stop_allowed |= client.node().id() == alloc.node_id() &&
                                     client.node().attributes().contains(model::kEvacuatedDevices) &&
@@ -141,8 +142,8 @@ void Observer::observe_allocs(const State& state) {
         if (const auto eval = state.eval(alloc.eval_id()); !before && node && eval &&
                                                            eval->create_index() > node->modify_index() &&
                                                            alloc.create_index() > eval->create_index()) {
-            ledger.check("nothing is placed while a check fails",
-                         !model::closing_condition(*node), describe(attempt));
+            ledger.check("nothing is placed while a check fails", !model::closing_condition(*node),
+                         describe(attempt));
             for (const auto& [block, volume] : alloc.volumes())
                 ledger.check("nothing is placed on an unavailable volume",
                              model::volume_fault(*node, volume.id()).empty(), describe(attempt));

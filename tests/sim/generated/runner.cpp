@@ -103,7 +103,8 @@ void Runner::perform(const agent::AllocAction& action) {
         reply(alloc_event::Stored{});
     } else if (std::holds_alternative<BuildDirs>(action)) {
         const bool is_batch = attempt.alloc->job().type() == model::kJobTypeBatch;
-        const bool fails = !machine_.has_run() && (client_.disk_is_broken() || (client_.fails_batch_setup && is_batch));
+        const bool fails =
+            !machine_.has_run() && (client_.disk_is_broken() || (client_.fails_batch_setup && is_batch));
         attempt.setup_failed |= fails;
         reply(alloc_event::DirsBuilt{fails ? "no space left on device" : ""});
     } else if (std::holds_alternative<PrepareHooks>(action)) {

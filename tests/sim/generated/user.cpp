@@ -338,7 +338,8 @@ bool User::change_node(const Step& step) {
             if (const auto record = cluster_.state()->alloc(id); record && attempt.node == node.name())
                 attempt.stop_allowed |= serves_on_gpu(*record, "gpu-0");
     if (step.verb == "break-node") client.check_finds_fault = step.has("checked");
-    for (const char* verb : {"break-node", "break-setup", "break-disk", "change-address", "fail-check", "evacuate-gpu", "repair-hardware"})
+    for (const char* verb : {"break-node", "break-setup", "break-disk", "change-address", "fail-check",
+                             "evacuate-gpu", "repair-hardware"})
         if (step.verb == verb) return client.change_hardware(verb);
     if (step.verb == "power-off") return client.power_off();
     if (step.verb == "shut-down") return client.shut_down();
