@@ -106,5 +106,32 @@ TEST_F(RecoverTest, SystemJobsStartAfterARebootWithoutTheServers) {
     EXPECT_TRUE(driver_->wait_until([&] { return driver_->started.size() == before + 1; }));
 }
 
+// Reports every task as ended by the SIGTERM that init sends to all processes.
+class TerminatedTasksDriver final : public FakeDriver {
+ public:
+    void inspect_task(const std::string& /*task_id*/, Done<sdk::TaskStatus> done) override {
+        sdk::TaskStatus status;
+        status.state = sdk::TaskState::Exited;
+        status.attributes["shim_terminated"] = "true";
+        done(status);
+    }
+};
+
+using RecoverAfterSigterm = AgentTest;
+
+TEST_F(RecoverAfterSigterm, AServicesPrestartTaskIsInterrupted) {
+    driver_ = std::make_shared<TerminatedTasksDriver>();
+    alloc_.mutable_job()->mutable_task_groups(0)->mutable_tasks(0)->mutable_lifecycle()->set_hook("prestart");
+    add_task(alloc_, "main");
+    boot();
+    give();
+    ASSERT_TRUE(shows("", "Started"));
+    agent_.reset();
+    driver_->exit(driver_->started.at(0), 0);
+    boot();
+    give();
+    EXPECT_TRUE(shows("", "Interrupted"));
+}
+
 }  // namespace
 }  // namespace drover::agent

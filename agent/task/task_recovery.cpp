@@ -69,9 +69,11 @@ void TaskRecovery::succeeded(Driver& driver, const std::string& build) {
     const int64_t shutdown_ns = earlier_shutdown_ns();
     // The response to StartTask never arrived, so the task's address is unknown.
     const bool needs_network = task_.phase() == client::STARTING;
+    // A service's prestart, poststart and poststop tasks complete too, unless they are sidecars.
+    const bool can_complete =
+        model::runs_to_completion(task_.alloc()->job().type()) || !task_.machine().spec().restart.on_success;
     // An exit that has already happened is the task's own result, which no later stop may override.
-    const bool needs_exit = task_.machine().shutting_down() || shutdown_ns != 0 ||
-                            model::runs_to_completion(task_.alloc()->job().type());
+    const bool needs_exit = task_.machine().shutting_down() || shutdown_ns != 0 || can_complete;
     if (!needs_network && !needs_exit) return task_.input(task_event::Recovered{build});
 
     auto inspected =
