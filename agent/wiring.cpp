@@ -10,6 +10,7 @@
 #include "agent/task/shared_cores.h"
 #include "agent/task/start_limiter.h"
 #include "agent/task/task_reaper.h"
+#include "agent/task/user_lookup_monitor.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -27,8 +28,13 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
     const CredentialDeps credentials{agent.pool, agent.cluster, agent.tokens};
     const TaskSources sources{credentials, agent.consuls, agent.vaults};
     const ConnectDeps connect{agent.pool, agent.services, agent.tokens, agent.consuls, agent.node};
+    std::shared_ptr<UserLookupMonitor> user_lookups;
+    if (agent.prober && agent.conditions)
+        user_lookups = std::make_shared<UserLookupMonitor>(agent.io, *agent.prober, *agent.conditions);
     return {
-        {.name = "user", .make = inject(make_user_hook, agent.prober), .awaits = "the node's user database"},
+        {.name = "user",
+         .make = inject(make_user_hook, agent.prober, user_lookups),
+         .awaits = "the node's user database"},
         {.name = "env", .run = env_hook, .again_to_recover = true},
         {.name = "validate", .run = validate_hook, .failure = HookFailure::Validation},
         {.name = "adoption", .make = inject(make_adoption_hook, std::ref(agent.end_pool))},

@@ -81,6 +81,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup fingerprint tem
     task_signaller.cpp
     task_starter.cpp
     task_stats.cpp
+    user_lookup_monitor.cpp
 )
 target_include_directories(drover_agent_task PUBLIC ${CMAKE_SOURCE_DIR}/plugin-sdk/include)
 drover_test(NAME agent_env PCH FULL DEPS agent_task
@@ -90,6 +91,7 @@ drover_test(NAME agent_env PCH FULL DEPS agent_task
     start_limiter_test.cpp
     task_hooks_test.cpp
     task_scope_test.cpp
+    user_lookup_monitor_test.cpp
 )
 
 drover_fuzz(NAME task_env PCH FULL DEPS model agent_template_watcher SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/task_env

@@ -5,26 +5,13 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <cstdlib>
 #include <span>
 
-#include "agent/probe/accounts_json.h"
 #include "agent/probe/helper/gpu.h"
+#include "agent/probe/helper/users.h"
 #include "agent/probe/helper/volume.h"
 #include "base/files.h"
-#include "drover/users.h"
-
-namespace drover::agent {
-namespace {
-
-nlohmann::json inspect_users(std::span<char*> users) {
-    Accounts accounts;
-    for (const char* user : users)
-        if (auto account = sdk::find_account(user)) accounts[user] = std::move(*account);
-    return accounts_to_json(accounts);
-}
-
-}  // namespace
-}  // namespace drover::agent
 
 int main(int argc, char** argv) try {
     using namespace drover;
@@ -40,7 +27,7 @@ int main(int argc, char** argv) try {
     }
     const auto result =
         command == "volume" ? agent::inspect_volume(argv[2]) : agent::inspect_users({argv + 2, argv + argc});
-    return write_all(STDOUT_FILENO, dump_json(result) + "\n") ? 0 : 1;
+    std::_Exit(write_all(STDOUT_FILENO, dump_json(result) + "\n") ? 0 : 1);
 } catch (const std::exception& error) {
     std::fprintf(stderr, "%s\n", error.what());
     return 1;

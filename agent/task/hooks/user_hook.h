@@ -7,9 +7,12 @@
 namespace drover::agent {
 
 class Prober;
+class UserLookupMonitor;
 
 // Returns null if no task of the group names a user. Without a prober, the hook calls resolve_users().
-std::shared_ptr<LifecycleHook> make_user_hook(TaskControl& control, Prober* prober);
+// `monitor` may be null.
+std::shared_ptr<LifecycleHook> make_user_hook(TaskControl& control, Prober* prober,
+                                              const std::shared_ptr<UserLookupMonitor>& monitor);
 
 // Looks the users up in this process, without a deadline. For commands that prepare a task themselves.
 Status resolve_users(TaskContext& context);
