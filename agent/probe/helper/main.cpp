@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-//   drover-probe volume PATH     describes the file system at the path
-//   drover-probe users USER...   describes those of the users that exist
-//   drover-probe gpu LIBRARY FILE...   see gpu.h
+//   drover-probe volume PATH [AUTOMOUNT...]     describes the file system at the path
+//   drover-probe directories IDS ROOT PATH...   opens a volume's directories as a user
+//   drover-probe users USER...                  describes those of the users that exist
+//   drover-probe gpu LIBRARY FILE...            see gpu.h
 #include <unistd.h>
 
 #include <cstdio>
@@ -21,12 +22,20 @@ int main(int argc, char** argv) try {
         std::puts(tried ? tried->c_str() : tried.error().message().c_str());
         return tried ? 0 : 1;
     }
-    if (command != "volume" && command != "users") {
-        std::fputs("usage: drover-probe volume PATH | users USER... | gpu LIBRARY FILE...\n", stderr);
+    nlohmann::json result;
+    if (command == "volume") {
+        result = agent::inspect_volume(argv[2], {argv + 3, argv + argc});
+    } else if (command == "directories" && argc > 3) {
+        result = agent::inspect_directories(argv[2], argv[3], {argv + 4, argv + argc});
+    } else if (command == "users") {
+        result = agent::inspect_users({argv + 2, argv + argc});
+    } else {
+        std::fputs(
+            "usage: drover-probe volume PATH [AUTOMOUNT...] | directories IDS ROOT PATH... | users USER... | "
+            "gpu LIBRARY FILE...\n",
+            stderr);
         return 2;
     }
-    const auto result =
-        command == "volume" ? agent::inspect_volume(argv[2]) : agent::inspect_users({argv + 2, argv + argc});
     std::_Exit(write_all(STDOUT_FILENO, dump_json(result) + "\n") ? 0 : 1);
 } catch (const std::exception& error) {
     std::fprintf(stderr, "%s\n", error.what());

@@ -2,14 +2,20 @@
 #include "agent/probe/helper/volume.h"
 
 #include <fcntl.h>
+#include <grp.h>
+#include <linux/magic.h>
 #include <sys/ioctl.h>
+#include <sys/prctl.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 
 #include <algorithm>
 #include <array>
+#include <csignal>
 #include <filesystem>
 #include <set>
 
+#include "agent/probe/file_systems.h"
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -78,9 +84,86 @@ int ask_automounted_servers(const MountEntry& autofs, const std::string& path,
     return 0;
 }
 
+std::vector<std::string> automounted_below(const std::string& path, const std::vector<MountEntry>& table) {
+    std::set<std::string> maps;
+    for (const auto& mount : table)
+        if (mount.type == "autofs") maps.insert(mount.id);
+    std::vector<std::string> points;
+    for (const auto& mount : table)
+        if (points.size() < kAutomountsMax && mount.type != "autofs" && maps.contains(mount.parent) &&
+            mount.point.starts_with(path + "/"))
+            points.push_back(mount.point);
+    return points;
+}
+
+bool can_automount(const char* point) {
+    return UniqueFd(::open(point, O_PATH | O_DIRECTORY | O_CLOEXEC)).valid();
+}
+
+bool is_on_autofs(const UniqueFd& fd) {
+    struct statfs info {};
+    return fd && ::fstatfs(fd.get(), &info) == 0 && info.f_type == AUTOFS_SUPER_MAGIC;
+}
+
+// Returns true if a file server responds for any mount directly below the autofs directory.
+bool map_responds(const std::string& directory) {
+    return std::ranges::any_of(read_mount_table(), [&](const MountEntry& mount) {
+        if (mount.type == "autofs" || mount.point.substr(0, mount.point.rfind('/')) != directory)
+            return false;
+        struct statvfs info {};
+        return ::statvfs(mount.point.c_str(), &info) == 0 || errno == ESTALE || errno == EACCES;
+    });
+}
+
+// Other errors are the file system's answer, which the task's start reports. systemd's automounts fail with
+// ENODEV.
+bool is_outage(int error) {
+    constexpr std::array kErrors = {ECONNABORTED, ECONNREFUSED, EHOSTDOWN, EHOSTUNREACH,
+                                    EIO,          ENETUNREACH,  ENODEV,    ENOTCONN,
+                                    ESHUTDOWN,    ESTALE,       ETIMEDOUT};
+    return std::ranges::count(kErrors, error) > 0;
+}
+
+// Returns null if the directory, or else its deepest ancestor that the user can open, responds. Stops at a
+// link, which may mean something else in the task's file system.
+nlohmann::json walk_to_directory(const UniqueFd& root, std::string at, const std::string& path) {
+    constexpr int kFlags = O_PATH | O_NOFOLLOW | O_CLOEXEC;
+    UniqueFd dir(::dup(root.get()));
+    for (const auto& name : split(path, '/')) {
+        const std::string below = join_path(at, name);
+        UniqueFd next(::openat(dir.get(), name.c_str(), kFlags | O_DIRECTORY));
+        const int error = next ? 0 : errno;
+        if (is_outage(error)) return {{"path", below}, {"errno", error}};
+        // Without O_DIRECTORY, an entry that the map lists opens unmounted. Its name is not mistyped.
+        if (error == ENOENT && is_on_autofs(UniqueFd(::openat(dir.get(), name.c_str(), kFlags))))
+            return {{"path", below}, {"map_responds", false}};
+        if (error == ENOENT && is_on_autofs(dir))
+            return {{"path", below}, {"map_responds", map_responds(at)}};
+        if (!next) break;
+        dir = std::move(next);
+        at = below;
+    }
+    struct statvfs info {};
+    const int error = ::fstatvfs(dir.get(), &info) == 0 ? 0 : errno;
+    if (is_outage(error)) return {{"path", at}, {"errno", error}};
+    return nullptr;
+}
+
+// The real and saved user IDs stay, so that the user can neither signal nor trace this process.
+bool assume_ids(const std::string& text) {
+    std::vector<uint32_t> ids;
+    for (const auto& id : split(text, ',')) ids.push_back(static_cast<uint32_t>(parse_uint(id).value_or(0)));
+    if (ids.size() < 2) return false;
+    if (::geteuid() != 0) return ::geteuid() == ids[0];
+    if (::setgroups(ids.size() - 2, ids.data() + 2) != 0 || ::setegid(ids[1]) != 0 || ::seteuid(ids[0]) != 0)
+        return false;
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // a change of IDs clears it
+    return true;
+}
+
 }  // namespace
 
-nlohmann::json inspect_volume(const std::string& path) {
+nlohmann::json inspect_volume(const std::string& path, std::span<char*> automounts) {
     UniqueFd fd(::open(path.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));  // O_DIRECTORY triggers an automount
     const bool is_directory = static_cast<bool>(fd);
     if (!fd && errno == ENOTDIR) fd.reset(::open(path.c_str(), O_PATH | O_CLOEXEC));
@@ -97,15 +180,37 @@ nlohmann::json inspect_volume(const std::string& path) {
     const MountEntry mount = mount_of(fd.get(), table);
     if (const int error = mount.type == "autofs" ? ask_automounted_servers(mount, real_path, table) : 0)
         return {{"errno", error}};
-    const auto is_automount = [&](const MountEntry& other) {
-        return other.type == "autofs" && !other.point.starts_with("/proc/") &&
-               (other.id == mount.id || other.point.starts_with(real_path + "/"));
+    const auto is_in_volume = [&](const MountEntry& other) {
+        return other.id == mount.id || other.point.starts_with(real_path + "/");
     };
+    const auto is_automount = [&](const MountEntry& other) {
+        return other.type == "autofs" && !other.point.starts_with("/proc/") && is_in_volume(other);
+    };
+    const auto is_network_mount = [&](const MountEntry& other) {
+        return is_network_file_system(other.type) && is_in_volume(other);
+    };
+    const bool has_automounts = std::ranges::any_of(table, is_automount);
+    const auto automounted = automounted_below(real_path, table);
+    const bool automounts_fail = has_automounts && automounted.empty() && !automounts.empty() &&
+                                 std::ranges::none_of(automounts, can_automount);
     return {{"real_path", real_path},
             {"file_system", identify(mount, info.f_fsid)},
             {"is_directory", is_directory},
-            {"has_automounts", std::ranges::any_of(table, is_automount)},
-            {"allows_suid_or_devices", (~info.f_flag & (ST_NOSUID | ST_NODEV)) != 0}};
+            {"has_automounts", has_automounts},
+            {"allows_suid_or_devices", (~info.f_flag & (ST_NOSUID | ST_NODEV)) != 0},
+            {"has_network_mounts", std::ranges::any_of(table, is_network_mount)},
+            {"automounted", automounted},
+            {"automounts_fail", automounts_fail}};
+}
+
+nlohmann::json inspect_directories(const std::string& ids, const std::string& root, std::span<char*> paths) {
+    // Like the driver that mounts it, this opens the volume itself with the agent's rights.
+    const UniqueFd volume(::open(root.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+    if (const int error = volume ? 0 : errno; is_outage(error)) return {{"path", root}, {"errno", error}};
+    if (volume && assume_ids(ids))
+        for (const char* path : paths)
+            if (auto fault = walk_to_directory(volume, root, path); !fault.is_null()) return fault;
+    return nlohmann::json::object();
 }
 
 }  // namespace drover::agent

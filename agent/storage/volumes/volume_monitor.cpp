@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "base/systemd.h"
-#include "model/volumes.h"
+#include "model/node_conditions.h"
 #include "proto/model/node.pb.h"
 
 namespace drover::agent {
@@ -25,6 +25,11 @@ Status check_mount_units(const ProbedVolume& volume) {
             return make_error(Code::Unavailable, "{} is not mounted. Run on the node: systemctl status {}",
                               volume.real_path, mount.name);
     return {};
+}
+
+// Mounting them in every probe would keep them from expiring.
+std::vector<std::string> automounts_to_test(const VolumeState& state) {
+    return state.tests_automounts ? state.automounts : std::vector<std::string>();
 }
 
 }  // namespace
@@ -74,11 +79,14 @@ void VolumeMonitor::probe_due_volumes() {
     for (const auto& [key, state] : states_) {
         const bool is_due = turn++ % rounds == 0 || !state.fault.empty();
         if (!is_due || !probing_.insert(key).second) continue;
-        probe_volume(prober_, state.path, [this, key = key, path = state.path](const auto& probed) {
-            static_cast<void>(record(key, path, Change::Refuse, probed));
-            const std::lock_guard finished(mutex_);
-            probing_.erase(key);
-        });
+        probe_volume(
+            prober_, state.path,
+            [this, key = key, path = state.path](const auto& probed) {
+                static_cast<void>(record(key, path, Change::Refuse, probed));
+                const std::lock_guard finished(mutex_);
+                probing_.erase(key);
+            },
+            automounts_to_test(state));
     }
 }
 
@@ -112,9 +120,30 @@ void VolumeMonitor::probe(const std::string& key, const std::string& path, Chang
     const std::lock_guard lock(mutex_);
     auto& state = states_[key];
     if (state.path.empty() || change == Change::Accept) state.path = path;
-    probe_volume(prober_, path, [this, key, path, change, done = std::move(done)](const auto& probed) {
-        done(record(key, path, change, probed));
+    probe_volume(
+        prober_, path,
+        [this, key, path, change, done = std::move(done)](const auto& probed) {
+            done(record(key, path, change, probed));
+        },
+        change == Change::Accept ? std::vector<std::string>() : automounts_to_test(state));
+}
+
+void VolumeMonitor::check_directories(const std::string& key, const StartDirectories& directories,
+                                      DirectoriesProbed done) {
+    probe_directories(prober_, directories, [this, key, done = std::move(done)](const auto& fault) {
+        if (fault && !fault->map_responds) {
+            const std::lock_guard lock(mutex_);
+            if (const auto found = states_.find(key); found != states_.end())
+                found->second.tests_automounts = true;
+        }
+        done(fault);
     });
+}
+
+void VolumeMonitor::pin(const std::string& key) {
+    const std::lock_guard lock(mutex_);
+    if (const auto found = states_.find(key); found != states_.end())
+        unsaved_ |= std::exchange(found->second.pin, VolumePin::Pinned) != VolumePin::Pinned;
 }
 
 Result<ProbedVolume> VolumeMonitor::record(const std::string& key, const std::string& path, Change change,
@@ -128,22 +157,27 @@ Result<ProbedVolume> VolumeMonitor::record(const std::string& key, const std::st
     const auto found = states_.find(key);
     if (found == states_.end() || found->second.path != path) return probed;  // removed or moved meanwhile
     VolumeState& state = found->second;
-    if (probed) state.real_path = probed->real_path;
-    if (probed && (state.file_system.empty() || change == Change::Accept)) {
-        state.file_system = probed->file_system;
+    const int64_t replaced_before = state.replaced_at_ns;
+    if (probed && change == Change::Accept) {
+        accept_file_system(state, *probed);
         unsaved_ = true;
     }
+    if (probed) unsaved_ |= note_probe(state, *probed, unix_now());
+    const int64_t replaced = state.replaced_at_ns;
     const std::string fault = judge_volume(key, state, probed, node_id_),
                       before = std::exchange(state.fault, fault);
     lock.unlock();
     save();
+    if (replaced != replaced_before && replaced != 0)
+        log::warn(kVolumeLog, "host volume is on a new file system",
+                  {{"volume", key}, {"file_system", probed->file_system}});
     if (fault != before) {
         if (!fault.empty())
             log::warn(kVolumeLog, "host volume is unavailable", {{"volume", key}, {"reason", fault}});
         else if (before != kNotProbedYet)
             log::info(kVolumeLog, "host volume is available again", {{"volume", key}});
-        changed_();
     }
+    if (fault != before || replaced != replaced_before) changed_();
     if (fault.empty()) return probed;
     return Error(Code::FailedPrecondition, fault);
 }
@@ -199,12 +233,21 @@ std::vector<std::string> VolumeMonitor::dynamic_volumes() const {
 }
 
 void VolumeMonitor::apply(model::Node& node) const {
-    auto& attributes = *node.mutable_attributes();
-    for (auto next = attributes.begin(); next != attributes.end();)
-        next = next->first.starts_with(model::kVolumeFaultPrefix) ? attributes.erase(next) : std::next(next);
+    using model::ConditionKind;
+    model::remove_conditions(node, ConditionKind::VolumeUnavailable);
+    model::remove_conditions(node, ConditionKind::VolumeReplaced);
     const std::lock_guard lock(mutex_);
-    for (const auto& [key, state] : states_)
-        if (!state.fault.empty()) attributes[std::string(model::kVolumeFaultPrefix) + key] = state.fault;
+    for (const auto& [key, state] : states_) {
+        if (!state.fault.empty())
+            model::add_condition(node, {ConditionKind::VolumeUnavailable, key, state.fault});
+        if (state.replaced_at_ns == 0) continue;
+        model::add_condition(
+            node,
+            {ConditionKind::VolumeReplaced, key,
+             fmt::format("it is on a new file system, {}, and its earlier files may be gone. If that is "
+                         "intended, run: drover node volume accept -node-id {:.8} {}",
+                         state.file_system, node_id_, key)});
+    }
 }
 
 }  // namespace drover::agent

@@ -30,6 +30,14 @@ class VolumeMonitor {
     void accept(const std::string& key, const std::string& path, VolumeProbed done);
     Status accept(const std::string& key);  // for a monitored volume; blocks
 
+    // Probes directories in the volume. After a fault, the volume's own probes test whether autofs works.
+    void check_directories(const std::string& key, const StartDirectories& directories,
+                           DirectoriesProbed done);
+
+    // Makes any new file system of the volume wait for accept(). The next probe stores that, or save() does.
+    void pin(const std::string& key);
+    void save();  // blocks
+
     // Probes `path`, or its nearest ancestor that exists, and records nothing.
     void probe_nearest(const std::string& path, VolumeProbed done);
     VolumeStates states() const;
@@ -43,7 +51,6 @@ class VolumeMonitor {
     Result<ProbedVolume> record(const std::string& key, const std::string& path, Change change,
                                 Result<ProbedVolume> probed);
     void probe_due_volumes();
-    void save();
 
     Prober& prober_;
     const std::string state_dir_, node_id_;

@@ -9,6 +9,7 @@
 #include <random>
 
 #include "base/files.h"
+#include "model/node_conditions.h"
 #include "model/volumes.h"
 #include "proto/model/node.pb.h"
 
@@ -46,6 +47,10 @@ class MonitoredVolumes : public testing::Test {
     std::string published_fault(const std::string& key) {
         monitor_->apply(node_);
         return model::volume_fault(node_, key);
+    }
+    bool is_replaced(const std::string& key) {
+        monitor_->apply(node_);
+        return model::reports_condition(node_, model::ConditionKind::VolumeReplaced, key);
     }
 
     std::string dir_ = "/tmp/drover-volumes-XXXXXX";
@@ -90,6 +95,107 @@ TEST_F(MonitoredVolumes, AreAvailableExactlyOnTheFirstOrAcceptedFileSystem) {
         ASSERT_EQ(check("data").get(), available) << seed;
         ASSERT_EQ(published_fault("data").empty(), available) << seed;
     }
+}
+
+TEST_F(MonitoredVolumes, TakeANewFileSystemWithAWarningUntilTheyArePinned) {
+    mount("ext4 1 at /v");
+    ASSERT_TRUE(check("data").get());
+    EXPECT_FALSE(is_replaced("data"));
+    mount("xfs 2 at /v");
+    restart();
+    EXPECT_TRUE(check("data").get());
+    restart();
+    EXPECT_TRUE(is_replaced("data"));
+    ASSERT_TRUE(monitor_->accept("data"));
+    EXPECT_FALSE(is_replaced("data"));
+
+    monitor_->pin("data");
+    monitor_->save();
+    mount("xfs 3 at /v");
+    restart();
+    EXPECT_FALSE(check("data").get());
+}
+
+TEST_F(MonitoredVolumes, OfAReleasedVersionCountAsPinnedUntilAFileSystemIsAccepted) {
+    ASSERT_TRUE(write_file(
+        dir_ + "/volume-file-systems.json",
+        fmt::format(R"({{"data": {{"path": "{}/data", "static": true, "file_system": "ext4 1 at /v"}}}})",
+                    dir_)));
+    restart();
+    mount("ext4 1 at /v");
+    ASSERT_TRUE(monitor_->accept("data"));
+    restart();
+    mount("ext4 2 at /v");
+    EXPECT_FALSE(check("data").get());
+    ASSERT_TRUE(monitor_->accept("data"));
+    mount("ext4 3 at /v");
+    EXPECT_TRUE(check("data").get());
+}
+
+TEST(ReplacedVolumes, AreRefusedOnABareMountPointOrIfDynamic) {
+    const auto allows = [](const char* expected, const char* found, bool is_static = true) {
+        return judge_volume("v", {"/a/v", is_static, expected}, ProbedVolume{"/a/v", found}, "n").empty();
+    };
+    EXPECT_TRUE(allows("ext4 1[/x] at /a/v", "ext4 2[/x] at /a/v"));
+    EXPECT_FALSE(allows("ext4 1 at /a/v", "ext4 2 at /a/v", false));
+    for (const char* bare :
+         {"the root file system", "ext4 2 at /a", "ext4 2[/a/v] at /a/v", "autofs at /a/v"})
+        EXPECT_FALSE(allows("ext4 1 at /a/v", bare)) << bare;
+    for (const char* covering : {"autofs at /a/v", "nfs files:/v at /a/v"})
+        EXPECT_FALSE(allows(covering, "ext4 2 at /a/v")) << covering;
+}
+
+TEST(ReplacedVolumes, AreReportedForADay) {
+    VolumeState state{"/v", true, "ext4 1 at /v"};
+    const ProbedVolume probed{"/v", "ext4 2 at /v"};
+    EXPECT_TRUE(note_probe(state, probed, kHour));
+    EXPECT_FALSE(note_probe(state, probed, 24 * kHour));
+    EXPECT_EQ(state.replaced_at_ns, kHour);
+    EXPECT_TRUE(note_probe(state, probed, 25 * kHour));
+    EXPECT_EQ(state.replaced_at_ns, 0);
+}
+
+TEST_F(MonitoredVolumes, UnderAutofsAreUnavailableWhileNoEarlierMountWorks) {
+    // The file named like the command has the result, and "volume-tried" that of a probe with automounts.
+    ASSERT_TRUE(write_file(
+        dir_ + "/probe",
+        fmt::format("#!/bin/sh\ncd {}\n[ $1$3 = volume/home/bob ] && exec cat volume-tried\nexec cat $1\n",
+                    dir_),
+        0700));
+    const auto stage = [this](const char* file, const char* fields) {
+        ASSERT_TRUE(
+            write_file(join_path(dir_, file), fmt::format(R"({{"file_system": "autofs", {}}})", fields)));
+    };
+    const auto start_fails = [&](const char* fields) {
+        stage("directories", fields);
+        const auto result = std::make_shared<std::promise<bool>>();
+        auto future = result->get_future();
+        monitor_->check_directories("data", {"/home", {"alice"}, {2001, 100}},
+                                    [result](const auto& fault) { result->set_value(fault.has_value()); });
+        return future.get();
+    };
+    stage("volume", R"("automounted": ["/home/bob"])");
+    ASSERT_TRUE(check("data").get());
+    restart();
+    stage("volume", R"("automounted": [])");
+    stage("volume-tried", R"("automounts_fail": true)");
+    EXPECT_FALSE(start_fails(R"("path": "")"));
+    EXPECT_TRUE(start_fails(R"("path": "/home/alice", "map_responds": true)"));
+    EXPECT_TRUE(check("data").get());
+
+    EXPECT_TRUE(start_fails(R"("path": "/home/alice")"));
+    EXPECT_FALSE(check("data").get());
+    EXPECT_TRUE(published_fault("data").starts_with("autofs can no longer mount /home/bob."));
+    stage("volume-tried", R"("automounted": ["/home/bob"])");
+    EXPECT_TRUE(check("data").get());
+    stage("volume-tried", R"("automounts_fail": true)");
+    EXPECT_TRUE(check("data").get());  // an idle mount is left to expire
+
+    EXPECT_TRUE(start_fails(R"("path": "/home/alice")"));
+    EXPECT_FALSE(check("data").get());
+    ASSERT_TRUE(monitor_->accept("data"));
+    EXPECT_TRUE(start_fails(R"("path": "/home/alice")"));
+    EXPECT_TRUE(check("data").get());
 }
 
 TEST_F(MonitoredVolumes, OneThatHangsDelaysNoOther) {

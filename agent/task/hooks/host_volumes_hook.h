@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Delays a task's start until a fresh probe finds each of its host volumes available, and then prepares them.
+// On autofs and network file systems, the directories that the start needs must be reachable too.
 #pragma once
 #include "agent/task/hooks/hook.h"
 

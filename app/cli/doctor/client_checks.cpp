@@ -47,6 +47,11 @@ void check_volumes(const Host& host, Report& report) {
             report.problem(Severity::Warning, "volumes",
                            fmt::format("{:?} is unavailable: {}", volume.name(), fault),
                            "Check its disk or file server. The node offers it again by itself.");
+        else if (!state.file_system.empty() && state.file_system != found->file_system)
+            report.problem(Severity::Warning, "volumes",
+                           fmt::format("{:?} was on {}, and is now on {}", volume.name(), state.file_system,
+                                       found->file_system),
+                           "The agent accepts the new file system. Check that no data is missing.");
         else if (state.is_static && !volume.read_only() && found->allows_suid_or_devices &&
                  !found->has_automounts)
             report.note("volumes",
