@@ -115,6 +115,27 @@ class NetworkHomes(unittest.TestCase):
         wait("the queued job", lambda: self.statuses("default", "queued") == ["running"])
         self.assertEqual(self.cluster.task_state(bystander)["Events"][-1]["Type"], "Started")
 
+    def check_late_file_server(self) -> None:
+        """No home is mounted while the server is down, as after a power cut."""
+        def run_in(name: str, directory: str) -> Any:
+            spec = shell_job(name, "sleep 3600", Volumes={"v": {"Name": "v", "Type": "host", "Source": "home"}},
+                             ReschedulePolicy={"Attempts": 0, "Unlimited": False})
+            spec["TaskGroups"][0]["RestartPolicy"] = {"Attempts": 0, "Mode": "fail"}
+            task = spec["TaskGroups"][0]["Tasks"][0]
+            task.update(User="bob", VolumeMounts=[{"Volume": "v", "Destination": "/home"}])
+            task["Config"]["work_dir"] = directory
+            return self.cluster.run_job(spec, "pending")
+
+        self.files.run("systemctl stop nfs-server")
+        run_in("early", "/home/bob/project")
+        wait("the fault", lambda: "unavailable.home" in self.faults())
+        self.files.run("systemctl start nfs-server")
+        wait("the waiting task", lambda: self.statuses("default", "early") == ["running"])
+        mistyped = run_in("mistyped", "/home/bbo")
+        wait("the event", lambda: "Check the name" in str(self.cluster.task_state(mistyped)))
+        wait("the failure", lambda: self.statuses("default", "mistyped") == ["failed"])
+        self.assertEqual(self.faults(), "{}")
+
     def check_directory_outage(self) -> None:
         self.worker.run("cd /var/lib/extrausers; mv passwd saved; mkfifo passwd")
         spec = shell_job("waiting", "whoami; sleep 3600")
@@ -140,6 +161,7 @@ class NetworkHomes(unittest.TestCase):
         wait("the missing disk", lambda: "at /srv/disk, found the root file system" in self.faults())
         self.worker.run("mount -o loop /root/disk /srv/disk")
         wait("both volumes", lambda: self.faults() == "{}")
+        self.check_late_file_server()
 
 
 if __name__ == "__main__":

@@ -17,5 +17,6 @@ drover_python_test(NAME shared_resources SLOW LABEL e2e SCRIPT shared_resources_
 drover_python_test(NAME task_files SLOW LABEL e2e SCRIPT files_access_test.py TIMEOUT 600)
 drover_python_test(NAME two_teams_baseline SLOW LABEL e2e SCRIPT two_teams_test.py ARGS Baseline TIMEOUT 900)
 drover_python_test(NAME two_teams_restricted SLOW LABEL e2e SCRIPT two_teams_test.py ARGS Restricted TIMEOUT 900)
+# volumes_and_users_test.py compiles fake_directory.c.
 drover_python_test(NAME volumes_and_users LABEL e2e SCRIPT volumes_and_users_test.py ARGS Quick TIMEOUT 600)
 drover_python_test(NAME volumes_and_users_slow SLOW LABEL e2e SCRIPT volumes_and_users_test.py ARGS Slow TIMEOUT 900)

@@ -4,12 +4,13 @@ import contextlib
 import os
 import subprocess
 import unittest
-from typing import Any, Iterator
+from pathlib import Path
+from typing import Any, BinaryIO, Iterator
 
 from drover import job, wait_for
 from two_teams import SharedNode, Team, TeamTest, shared_node
 
-VOLUME = "/run/scratch"
+VOLUME, LOCAL_DISK = "/run/scratch", "/run/local"
 
 
 class NodeTest(TeamTest):
@@ -19,8 +20,9 @@ class NodeTest(TeamTest):
     @classmethod
     def setUpClass(cls) -> None:
         cls.node = cls.enterClassContext(shared_node(cls.drivers))
-        cls.node.client.machine.ok(f"sh -c 'mkdir {VOLUME} && mount -t tmpfs disk {VOLUME}'")
-        cls.node.client.add_config('client {\n host_volume "scratch" { path = "%s" }\n}' % VOLUME)
+        for name, path in (("scratch", VOLUME), ("local", LOCAL_DISK)):
+            cls.node.client.machine.ok(f"sh -c 'mkdir {path} && mount -t tmpfs disk {path}'")
+            cls.node.client.add_config('client {\n host_volume "%s" { path = "%s" }\n}' % (name, path))
         cls.node.client.add_config('client {\n host_volumes_dir = "%s/dynamic"\n gc_interval = "2s"\n}' % VOLUME)
         cls.restart_agent()
 
@@ -42,6 +44,34 @@ class NodeTest(TeamTest):
     def health(self) -> str:
         return str(self.node.agent.cli("health", ok=False).stdout)
 
+    def has_condition(self, name: str) -> bool:
+        node = self.node.agent.get("/v1/node/" + self.node.agent.get("/v1/nodes")[0]["ID"])
+        return f"unique.condition.{name}" in node["Attributes"]
+
+    @contextlib.contextmanager
+    def hung(self, path: str) -> Iterator[BinaryIO]:
+        """Mounts a FUSE file system whose server never responds. It returns errors once the result is closed."""
+        machine = self.node.client.machine
+        with open("/dev/fuse", "r+b", buffering=0) as device:
+            subprocess.run([*machine.enter, "mount", "-i", "-c", "-t", "fuse", "-o",
+                            "fd=0,rootmode=40000,user_id=0,group_id=0,allow_other", "hung", path],
+                           stdin=device, check=True)
+            try:
+                yield device
+            finally:
+                machine.ok(f"umount -i -c -l {path}")
+
+    def add_directory(self) -> Path:
+        """Gives the node the NSS module of fake_directory.c, and returns its /etc."""
+        etc: Path = self.node.client.machine.root / "etc"
+        subprocess.run(["cc", "-shared", "-fPIC", "-Wl,-soname,libnss_fake.so.2", "-o", etc / "libnss_fake.so.2",
+                        Path(__file__).with_name("fake_directory.c")], check=True)
+        for name, text in (("ld.so.preload", "/etc/libnss_fake.so.2\n"),
+                           ("nsswitch.conf", "passwd: files fake\ngroup: files fake\n")):
+            (etc / name).write_text(text)
+            self.addCleanup((etc / name).unlink)
+        return etc
+
 
 class Quick(NodeTest):
     def test_a_task_waits_for_its_file_system_or_for_the_operator(self) -> None:
@@ -60,6 +90,63 @@ class Quick(NodeTest):
         wait_for("the start", machine.path(VOLUME + "/database").exists)
         wait_for("the placement", lambda: team.allocs("second"))
 
+    def test_a_new_scratch_disk_is_accepted_if_only_batch_jobs_used_it(self) -> None:
+        machine = self.node.client.machine
+        task, group = self.mounting("exec", "touch /v/result; exit", source="local")
+
+        def run(name: str) -> None:
+            self.node.agent.run_job(job(name, [task], kind="batch", **group))
+            wait_for("the result", machine.path(LOCAL_DISK + "/result").exists)
+
+        run("before")
+        machine.ok(f"mount -t tmpfs formatted {LOCAL_DISK}")
+        run("after")
+        wait_for("the warning", lambda: self.has_condition("volume-replaced.local"))
+
+    def test_a_task_waits_for_its_working_directory(self) -> None:
+        team, below = Team(self.node.agent, "remote"), VOLUME + "/remote"
+        self.node.client.machine.ok(f"mkdir {below}")
+        task, group = self.mounting("exec", "pwd")
+        task["Config"]["work_dir"] = "/v/remote"
+        with self.hung(below) as server:
+            server.close()
+            alloc = team.run("remote", task, **group)
+            wait_for("the event", lambda: "Transport" in team.events(alloc) or team.task_state(alloc).get("Failed"))
+            self.assertIn(f'Waiting for host volume "scratch": {below}: Transport endpoint', team.events(alloc))
+        self.assertIn("/v/remote\n", team.wait_output(alloc))
+
+    def test_a_task_waits_for_the_user_database(self) -> None:
+        team, etc = Team(self.node.agent, "directory"), self.add_directory()
+
+        def start(name: str, user: str, driver: str = "exec") -> str:
+            return team.run(name, self.node.script_task(driver, "echo $HOME $(id -G | wc -w)") | {"User": user})
+
+        def await_event(alloc: str, text: str) -> None:
+            wait_for(text, lambda: text in team.events(alloc) or team.task_state(alloc).get("Failed"))
+            self.assertIn(f"user database: {text}", team.events(alloc))
+
+        (etc / "fake-groups-down").touch()
+        (etc / "fake-users-down").touch()
+        named, numeric = start("named", "carol"), start("numeric", "2001:2001")
+        for alloc in (start("local", "nobody"), start("image", "4242", "oci")):
+            team.wait_output(alloc)
+        await_event(named, 'cannot look up user "carol": Connection refused')
+        await_event(numeric, 'cannot look up user "2001": Connection refused')
+        wait_for("the condition", lambda: self.has_condition("user-lookup-failing.carol"))
+        (etc / "fake-users-down").unlink()
+        await_event(numeric, 'cannot look up the groups of user "carol"')
+        (etc / "fake-groups-down").unlink()
+        for alloc in (named, numeric):
+            self.assertIn("/home/carol 121\n", team.wait_output(alloc))
+        wait_for("the condition's end", lambda: not self.has_condition("user-lookup-failing.carol"))
+
+        (etc / "fake-empty").touch()
+        team.cli("alloc", "restart", numeric)
+        await_event(numeric, 'user "2001:2001" existed')
+        (etc / "fake-empty").unlink()
+        for name in ("named", "numeric", "local", "image"):
+            team.cli("job", "stop", "-detach", name)
+
     def test_a_restricted_root_leaves_no_setuid_file_or_device(self) -> None:
         team = Team(self.node.agent, "confined", "-isolation", "restricted")
         private = self.node.client.machine.path(VOLUME + "/private")
@@ -74,18 +161,11 @@ class Quick(NodeTest):
 class Slow(NodeTest):
     drivers = ("exec", "oci", "docker")
 
-    @contextlib.contextmanager
-    def hung(self, path: str) -> Iterator[None]:
-        """Mounts a FUSE file system whose server never responds."""
-        machine = self.node.client.machine
-        with open("/dev/fuse", "r+b", buffering=0) as device:
-            subprocess.run([*machine.enter, "mount", "-i", "-c", "-t", "fuse", "-o",
-                            "fd=0,rootmode=40000,user_id=0,group_id=0,allow_other", "hung", path],
-                           stdin=device, check=True)
-            try:
-                yield
-            finally:
-                machine.ok(f"umount -i -c -l {path}")
+    def test_a_task_starts_without_the_group_names_that_are_slow(self) -> None:
+        team = Team(self.node.agent, "slow")
+        (self.add_directory() / "fake-slow").touch()
+        alloc = team.run("slow", self.node.script_task("exec", "echo in $(id -G | wc -w)") | {"User": "carol"})
+        self.assertIn("in 121\n", team.wait_output(alloc))
 
     def test_a_hung_volume_delays_only_its_own_tasks(self) -> None:
         red, blue = Team(self.node.agent, "red"), Team(self.node.agent, "blue")
