@@ -1,30 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-//   drover-probe volume PATH     describes the file system at the path
-//   drover-probe users USER...   describes those of the users that exist
-//   drover-probe gpu LIBRARY FILE...   see gpu.h
+//   drover-probe volume PATH [AUTOMOUNT...]     describes the file system at the path
+//   drover-probe directories IDS ROOT PATH...   opens a volume's directories as a user
+//   drover-probe users USER...                  describes those of the users that exist
+//   drover-probe gpu LIBRARY FILE...            see gpu.h
 #include <unistd.h>
 
 #include <cstdio>
+#include <cstdlib>
 #include <span>
 
-#include "agent/probe/accounts_json.h"
 #include "agent/probe/helper/gpu.h"
+#include "agent/probe/helper/users.h"
 #include "agent/probe/helper/volume.h"
 #include "base/files.h"
-#include "drover/users.h"
-
-namespace drover::agent {
-namespace {
-
-nlohmann::json inspect_users(std::span<char*> users) {
-    Accounts accounts;
-    for (const char* user : users)
-        if (auto account = sdk::find_account(user)) accounts[user] = std::move(*account);
-    return accounts_to_json(accounts);
-}
-
-}  // namespace
-}  // namespace drover::agent
 
 int main(int argc, char** argv) try {
     using namespace drover;
@@ -34,13 +22,21 @@ int main(int argc, char** argv) try {
         std::puts(tried ? tried->c_str() : tried.error().message().c_str());
         return tried ? 0 : 1;
     }
-    if (command != "volume" && command != "users") {
-        std::fputs("usage: drover-probe volume PATH | users USER... | gpu LIBRARY FILE...\n", stderr);
+    nlohmann::json result;
+    if (command == "volume") {
+        result = agent::inspect_volume(argv[2], {argv + 3, argv + argc});
+    } else if (command == "directories" && argc > 3) {
+        result = agent::inspect_directories(argv[2], argv[3], {argv + 4, argv + argc});
+    } else if (command == "users") {
+        result = agent::inspect_users({argv + 2, argv + argc});
+    } else {
+        std::fputs(
+            "usage: drover-probe volume PATH [AUTOMOUNT...] | directories IDS ROOT PATH... | users USER... | "
+            "gpu LIBRARY FILE...\n",
+            stderr);
         return 2;
     }
-    const auto result =
-        command == "volume" ? agent::inspect_volume(argv[2]) : agent::inspect_users({argv + 2, argv + argc});
-    return write_all(STDOUT_FILENO, dump_json(result) + "\n") ? 0 : 1;
+    std::_Exit(write_all(STDOUT_FILENO, dump_json(result) + "\n") ? 0 : 1);
 } catch (const std::exception& error) {
     std::fprintf(stderr, "%s\n", error.what());
     return 1;
