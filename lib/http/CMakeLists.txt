@@ -20,10 +20,12 @@ drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
     proxy.cpp
     retry.cpp
     service_error.cpp
+    socket_bio.cpp
     stream.cpp
     system_cas.cpp
     tls.cpp
     tls_client.cpp
+    tls_connect.cpp
     tls_server.cpp
     url.cpp
     vault.cpp

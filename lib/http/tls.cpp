@@ -5,12 +5,12 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <poll.h>
-#include <sys/socket.h>
 
 #include <vector>
 
 #include "base/escape.h"
 #include "base/files.h"
+#include "http/socket_bio.h"
 #include "http/system_cas.h"
 #include "tls/certificate.h"
 
@@ -66,46 +66,6 @@ Status load(SSL_CTX* context, const TlsOptions& options) {
     if (SSL_CTX_use_PrivateKey_file(context, key.c_str(), SSL_FILETYPE_PEM) != 1)
         return unusable("client key", key);
     return {};
-}
-
-// --- a custom socket BIO, because OpenSSL's would raise SIGPIPE
-
-int socket_of(BIO* bio) {
-    return static_cast<int>(reinterpret_cast<intptr_t>(BIO_get_data(bio)));
-}
-
-int bio_write(BIO* bio, const char* bytes, int size) {
-    BIO_clear_retry_flags(bio);
-    const ssize_t sent = ::send(socket_of(bio), bytes, static_cast<size_t>(size), MSG_NOSIGNAL);
-    if (sent < 0 && (errno == EAGAIN || errno == EINTR)) BIO_set_retry_write(bio);
-    return static_cast<int>(sent);
-}
-
-int bio_read(BIO* bio, char* to, int size) {
-    BIO_clear_retry_flags(bio);
-    const ssize_t got = ::recv(socket_of(bio), to, static_cast<size_t>(size), 0);
-    if (got < 0 && (errno == EAGAIN || errno == EINTR)) BIO_set_retry_read(bio);
-    if (got == 0) BIO_set_flags(bio, BIO_FLAGS_IN_EOF);
-    return static_cast<int>(got);
-}
-
-long bio_control(BIO* bio, int command, long, void*) {
-    if (command == BIO_CTRL_EOF) return BIO_test_flags(bio, BIO_FLAGS_IN_EOF) != 0;
-    return command == BIO_CTRL_FLUSH;
-}
-
-BIO* make_bio(int fd) {
-    static BIO_METHOD* const method = [] {
-        BIO_METHOD* made = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "socket without signals");
-        BIO_meth_set_write(made, bio_write);
-        BIO_meth_set_read(made, bio_read);
-        BIO_meth_set_ctrl(made, bio_control);
-        return made;
-    }();
-    BIO* bio = BIO_new(method);
-    BIO_set_data(bio, reinterpret_cast<void*>(static_cast<intptr_t>(fd)));
-    BIO_set_init(bio, 1);
-    return bio;
 }
 
 }  // namespace
@@ -172,7 +132,7 @@ TlsContext::~TlsContext() {
 TlsSession::TlsSession(std::shared_ptr<TlsContext> context, int fd, std::string peer)
     : context_(std::move(context)), peer_(std::move(peer)), ssl_(SSL_new(context_->context_)) {
     DROVER_ASSERT(ssl_ != nullptr);
-    BIO* bio = make_bio(fd);
+    BIO* bio = make_socket_bio(fd);
     SSL_set_bio(ssl_, bio, bio);
     SSL_set_accept_state(ssl_);
     SSL_set_app_data(ssl_, this);
