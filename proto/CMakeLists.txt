@@ -94,6 +94,7 @@ drover_protos(TARGET drover_proto
     proto/cluster/runs.proto
     proto/cluster/scaling.proto
     proto/cluster/search.proto
+    proto/cluster/tunnel.proto
     proto/cluster/volumes.proto
     proto/cluster/workers.proto
     proto/csi/spec.proto

@@ -127,6 +127,7 @@ drover_test(NAME server_node_access PCH SERVER DEPS server-lite simulation jobsp
     fsm/apply_node_pools_test.cpp
     state/removals_test.cpp
 )
+drover_test(NAME server_tunnels PCH SERVER DEPS server-lite simulation jobspec SRCS endpoints/node/tunnel_test.cpp)
 drover_test(NAME server_tls PCH SERVER DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
 drover_test(NAME gossip PCH FULL DEPS server-lite SRCS membership/gossip/pool_test.cpp)
 drover_test(NAME gossip_simulation LABEL sim PCH FULL DEPS server-lite SRCS membership/gossip/simulation_test.cpp)

@@ -53,7 +53,8 @@ std::string methods_table() {
           "node_pools", "operator",   "regions",         "replication", "restart",    "rollouts",
           "root_keys",  "scaling",    "job_versions",    "volumes",     "search",     "job_statuses",
           "node_evals", "drain_plan", "node_identities", "enrollment",  "scheduling", "workers",
-          "admission",  "queue",      "health",          "accounting",  "migration",  "restore"}) {
+          "admission",  "queue",      "health",          "accounting",  "migration",  "restore",
+          "tunnel"}) {
         const auto* file = pool.FindFileByName(fmt::format("proto/cluster/{}.proto", name));
         for (int s = 0; s < file->service_count(); ++s)
             for (int m = 0; m < file->service(s)->method_count(); ++m) {

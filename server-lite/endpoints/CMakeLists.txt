@@ -50,6 +50,9 @@ drover_server_module(
     node/placement_proofs.cpp
     node/pool_endpoint.cpp
     node/prefetch_endpoint.cpp
+    node/tunnel_endpoint.cpp
+    node/tunnel_relay.cpp
+    node/tunnel_supervisor.cpp
     operator/accounting_endpoint.cpp
     operator/admission_endpoint.cpp
     operator/cluster_endpoint.cpp

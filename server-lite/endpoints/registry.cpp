@@ -57,6 +57,7 @@ void register_scaling_endpoints(Endpoints&);
 void register_search_endpoints(Endpoints&);
 void register_service_endpoints(Endpoints&);
 void register_snapshot_endpoints(Endpoints&, Keyring&, KeyExchange*, const DutyRef<Leader>&);
+void register_tunnel_endpoints(Endpoints&);
 void register_variable_endpoints(Endpoints&, Keyring&, const DutyRef<VariableLocks>&,
                                  const DutyRef<KeyRotator>&);
 void register_volume_endpoints(Endpoints&);
@@ -110,6 +111,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_search_endpoints(e);
     register_service_endpoints(e);
     register_snapshot_endpoints(e, deps.keyring, deps.key_exchange, deps.leader);
+    register_tunnel_endpoints(e);
     register_variable_endpoints(e, deps.keyring, duty(&Leader::locks), duty(&Leader::keys));
     register_volume_endpoints(e);
     register_worker_endpoints(e, deps.workers, duty(&Leader::workers));
