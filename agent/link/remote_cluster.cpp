@@ -18,6 +18,7 @@ namespace {
 using ports::ServerChannel;
 
 constexpr int64_t kChoiceNs = 5 * kMinute;  // and up to twice that
+constexpr int64_t kTunnelConnectionIdleNs = kMinute;
 
 Status check_address(const std::string& address) {
     DROVER_TRY(const auto parsed, parse_host_port(address).context("server address"));
@@ -28,6 +29,11 @@ Status check_address(const std::string& address) {
 
 bool contains(const std::vector<std::string>& list, const std::string& address) {
     return std::find(list.begin(), list.end(), address) != list.end();
+}
+
+// Tunnels.Listen is excluded, so that an idle node has only one connection.
+bool is_tunnel_traffic(const google::protobuf::MethodDescriptor& method) {
+    return method.service()->name() == "Tunnels" && method.name() != "Listen";
 }
 
 }  // namespace
@@ -66,7 +72,8 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
             for (const auto& address : *addresses)
                 if (!contains(list, address)) list.push_back(address);
         switch_to(chosen);
-        std::erase_if(channels, [this](const auto& entry) { return !contains(list, entry.first); });
+        for (auto* by_address : {&channels, &tunnel_channels})
+            std::erase_if(*by_address, [this](const auto& entry) { return !contains(list, entry.first); });
     }
 
     void switch_to(const std::string& address) {
@@ -77,12 +84,17 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
 
     // The next server this call has not tried, beginning with the chosen one.
     std::shared_ptr<ServerChannel> pick(const Call& call) {
-        if (mono_now() > chosen_until) choose();
+        const int64_t now = mono_now();
+        if (now > chosen_until) choose();
+        const bool for_tunnel = is_tunnel_traffic(*call.method);
+        if (for_tunnel) tunnel_used_at = now;
+        if (now - tunnel_used_at > kTunnelConnectionIdleNs) tunnel_channels.clear();
+        const auto sharing = for_tunnel ? ServerChannel::Sharing::Never : ServerChannel::Sharing::Allowed;
         for (size_t i = 0; i < list.size(); ++i) {
             const auto& address = list[(current + i) % list.size()];
             if (contains(call.tried, address)) continue;
-            auto& channel = channels[address];
-            if (!channel) channel = std::make_shared<ServerChannel>(address, tls, region);
+            auto& channel = (for_tunnel ? tunnel_channels : channels)[address];
+            if (!channel) channel = std::make_shared<ServerChannel>(address, tls, region, sharing);
             return channel;
         }
         return nullptr;
@@ -151,9 +163,11 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
                       call->method->service()->name() == "Node");
             const auto found = std::find(list.begin(), list.end(), address);
             const auto at = static_cast<size_t>(found - list.begin());
+            // A failure of the tunnels' connection must not move the heartbeats.
+            const bool may_switch = found != list.end() && !is_tunnel_traffic(*call->method);
             // A late response to a blocking query must not lead back to a server that was left since.
-            if (found != list.end() && !failed && call->tried.size() > 1) current = at;
-            if (found != list.end() && failed && current == at) current = (at + 1) % list.size();
+            if (may_switch && !failed && call->tried.size() > 1) current = at;
+            if (may_switch && failed && current == at) current = (at + 1) % list.size();
         }
         if (result) return call->done(std::move(result));
         if (stopping) return call->done(make_error(Code::Cancelled, "call was cancelled"));
@@ -197,7 +211,8 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
     size_t current = 0;
     int64_t chosen_until = 0;
     std::minstd_rand random{std::random_device{}()};
-    std::map<std::string, std::shared_ptr<ServerChannel>> channels;
+    std::map<std::string, std::shared_ptr<ServerChannel>> channels, tunnel_channels;
+    int64_t tunnel_used_at = 0;
     std::set<std::shared_ptr<Call>> open;
     bool closed = false;
     std::string lineage;

@@ -17,7 +17,8 @@ namespace drover::agent {
 // asked, and becomes the chosen one when it answers. Each few minutes the choice is made anew: a server that
 // came back gets its share. When none answers, the call ends Unavailable "no server reachable (tried a:4647,
 // b:4647): ...", or with what the last one said of the missing leader or the other cluster. Thread-safe.
-// Destroying it ends open calls with Cancelled.
+// Destroying it ends open calls with Cancelled. The data of tunnels has a TCP connection of its own, so that
+// it cannot delay heartbeats.
 class RemoteCluster : public ports::ClusterPort {
  public:
     // `servers` are the configured addresses, as host:port. Calls fail while no server is known.

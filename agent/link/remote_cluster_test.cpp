@@ -12,6 +12,7 @@
 #include "agent/link/known_servers.h"
 #include "base/error_reason.h"
 #include "base/files.h"
+#include "proto/cluster/tunnel.pb.h"
 
 namespace drover::agent {
 namespace {
@@ -31,6 +32,10 @@ class FakeServer : public grpc::CallbackGenericService {
     std::string address() const { return fmt::format("127.0.0.1:{}", port_); }
     std::atomic<bool> has_leader{true}, shuts_down{false}, of_another_cluster{false};
     std::atomic<int> answered{0};
+    std::string last_peer() const {
+        const std::lock_guard lock(mutex_);
+        return last_peer_;
+    }
 
     grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* context) override {
         class Reactor : public grpc::ServerGenericBidiReactor {
@@ -87,10 +92,16 @@ class FakeServer : public grpc::CallbackGenericService {
             std::atomic<bool> finished_ = false;
             grpc::ByteBuffer request_, response_;
         };
+        {
+            const std::lock_guard lock(mutex_);
+            last_peer_ = context->peer();
+        }
         return new Reactor(context->method(), *this);
     }
 
  private:
+    mutable std::mutex mutex_;
+    std::string last_peer_;
     int port_ = 0;
     std::unique_ptr<grpc::Server> server_;
 };
@@ -99,6 +110,19 @@ Result<cluster::JobGetResponse> get(ports::ClusterPort& port, const std::string&
     cluster::JobGetRequest request;
     request.set_job_id(id);
     return ports::call_sync<cluster::JobGetResponse>(port, "Job.Get", request);
+}
+
+TEST(RemoteCluster, OnlyTunnelDataHasAConnectionOfItsOwn) {
+    FakeServer server;
+    const auto remote = *RemoteCluster::create({server.address()});
+    ASSERT_TRUE(get(*remote, "web"));
+    const auto usual = server.last_peer();
+    EXPECT_FALSE(
+        ports::call_sync<cluster::TunnelResponse>(*remote, "Tunnels.Write", cluster::TunnelRequest()));
+    EXPECT_NE(server.last_peer(), usual);
+    EXPECT_FALSE(ports::call_sync<cluster::TunnelListenResponse>(*remote, "Tunnels.Listen",
+                                                                 cluster::TunnelListenRequest()));
+    EXPECT_EQ(server.last_peer(), usual);
 }
 
 TEST(RemoteCluster, PassesAnswersAndErrorsThrough) {

@@ -83,8 +83,9 @@ struct Call {
     ClusterPort::Done done;
 };
 
-grpc::ChannelArguments arguments() {
+grpc::ChannelArguments arguments(ServerChannel::Sharing sharing) {
     auto out = channel_arguments();
+    if (sharing == ServerChannel::Sharing::Never) out.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
     out.SetMaxReceiveMessageSize(-1);  // lists can be long, and the servers are trusted
     out.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
     out.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // also the connect timeout; allows for WAN latency
@@ -104,15 +105,17 @@ struct ServerChannel::Stub {
     grpc::GenericStub generic;
 };
 
-ServerChannel::ServerChannel(std::string address, std::shared_ptr<const ClusterTls> tls, std::string region)
-    : address_(std::move(address)), tls_(std::move(tls)), region_(std::move(region)) {}
+ServerChannel::ServerChannel(std::string address, std::shared_ptr<const ClusterTls> tls, std::string region,
+                             Sharing sharing)
+    : address_(std::move(address)), tls_(std::move(tls)), region_(std::move(region)), sharing_(sharing) {}
 ServerChannel::~ServerChannel() = default;
 
 std::shared_ptr<ServerChannel::Stub> ServerChannel::stub() {
     const auto generation = tls_->generation();
     const std::lock_guard lock(mutex_);
     if (!stub_ || stub_->generation != generation)
-        stub_.reset(new Stub{generation, grpc::GenericStub(tls_->connect(address_, region_, arguments()))});
+        stub_.reset(
+            new Stub{generation, grpc::GenericStub(tls_->connect(address_, region_, arguments(sharing_)))});
     return stub_;
 }
 

@@ -19,8 +19,12 @@ inline constexpr const char* kLineageKey = "drover-lineage";
 
 class ServerChannel {
  public:
+    // gRPC may let channels to the same server share one TCP connection.
+    enum class Sharing { Allowed, Never };
+
     // `address` is the host:port of a server in `region`. Connects lazily.
-    ServerChannel(std::string address, std::shared_ptr<const ClusterTls> tls, std::string region);
+    ServerChannel(std::string address, std::shared_ptr<const ClusterTls> tls, std::string region,
+                  Sharing sharing = Sharing::Allowed);
     ~ServerChannel();  // does not cancel calls that are in flight
     const std::string& address() const { return address_; }
 
@@ -38,6 +42,7 @@ class ServerChannel {
     const std::string address_;
     const std::shared_ptr<const ClusterTls> tls_;
     const std::string region_;
+    const Sharing sharing_;
     std::mutex mutex_;
     std::shared_ptr<Stub> stub_;  // replaced after a certificate reload
 };
