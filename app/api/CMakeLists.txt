@@ -50,6 +50,7 @@ drover_room(NAME api PCH FULL DEPS base crypto model ports jobspec http SUBS api
     routes/nodes.cpp
     routes/operator.cpp
     routes/parse.cpp
+    routes/peer_request.cpp
     routes/proxy.cpp
     routes/schedulers.cpp
     routes/services.cpp
@@ -74,6 +75,10 @@ drover_room(NAME api PCH FULL DEPS base crypto model ports jobspec http SUBS api
     server/rpc_route.cpp
     server/session.cpp
     server/tls_handshake.cpp
+    tunnel/reverse_tunnels.cpp
+    tunnel/tunnel_end.cpp
+    tunnel/tunnel_listener.cpp
+    tunnel/tunnel_loop.cpp
 )
 drover_test(NAME api_request PCH FULL SRCS server/request_test.cpp DEPS api LIBS ZLIB::ZLIB)
 drover_test(NAME api_exec PCH FULL DEPS api http_testing
@@ -99,6 +104,7 @@ drover_test(NAME api_http_server PCH FULL DEPS api http_testing
     server/routes_test.cpp
     server/streams_test.cpp
 )
+drover_test(NAME api_tunnels PCH FULL SRCS tunnel/reverse_tunnels_test.cpp DEPS api http_testing server-lite jobspec)
 drover_fuzz(NAME api_target INPUT_KIB 1024 PCH FULL SRCS server/target_fuzz.cpp DEPS api
   SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/api_target)
 drover_fuzz(NAME exec_frames INPUT_KIB 1024 PCH FULL SRCS exec/exec_frames_fuzz.cpp DEPS api SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/exec_frames)

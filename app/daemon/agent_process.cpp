@@ -17,6 +17,7 @@
 #include "api/discovery/discovery.h"
 #include "api/metrics/exporter.h"
 #include "api/server/http_server.h"
+#include "api/tunnel/reverse_tunnels.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/host_port.h"
@@ -275,6 +276,8 @@ void AgentProcess::serve_http() {
     o.tls = https_;
     o.audit = audit_.get();
     o.tasks = sockets_;
+    tunnels_ = std::make_unique<api::ReverseTunnels>(*cluster_);
+    o.tunnels = tunnels_.get();
     o.access_control = c.acl().enabled();
     const bool relies_on_loopback = !o.access_control && !https_ && !http_->beyond_this_machine();
     if (relies_on_loopback || !c.http_allowed_hosts().empty()) {
@@ -326,6 +329,9 @@ void AgentProcess::serve_http() {
         return ::kill(::getpid(), SIGPWR) == 0 ? Status() : Error::from_errno("signal the agent");
     };
     http_->serve(std::move(o));
+    if (client_)
+        tunnels_->listen(client_->node_id(), client_->identity().secret_id,
+                         [http = http_.get()](UniqueFd socket) { http->serve_tunnel(std::move(socket)); });
     exporter_ = api::MetricsExporter::start(
         http_->services(), c, server_ ? server_options_->metrics_token : client_->identity().secret_id);
 }
@@ -372,8 +378,10 @@ void AgentProcess::stop(agent::StopKind kind) {
     discovery_.reset();
     renewer_.reset();
     exporter_.reset();
+    if (tunnels_) tunnels_->stop();  // first, because it passes connections to the HTTP server
     if (http_) http_->stop();
     http_.reset();
+    tunnels_.reset();
     // Without a client nothing was ended of what an earlier one may have left in its state: that waits for
     // the next.
     const bool ended = client_ || !path_exists(settings_.data_dir + "/client/state.db");

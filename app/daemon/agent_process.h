@@ -34,6 +34,7 @@ namespace drover::api {
 class AuditTrail;
 class HttpServer;
 class MetricsExporter;
+class ReverseTunnels;
 }  // namespace drover::api
 namespace drover::discovery {
 class Discovery;
@@ -117,6 +118,7 @@ class AgentProcess {
     std::unique_ptr<agent::ClientAgent> client_;
     std::unique_ptr<PluginInstaller> installer_;  // null without a client
     std::unique_ptr<api::AuditTrail> audit_;      // null when nothing is to be written down
+    std::unique_ptr<api::ReverseTunnels> tunnels_;
     std::unique_ptr<api::HttpServer> http_;
     std::unique_ptr<api::MetricsExporter> exporter_;   // null without a metrics sink
     std::unique_ptr<discovery::Discovery> discovery_;  // null when the configuration has none

@@ -19,22 +19,6 @@ constexpr int64_t kRepeatWindowNs = 30 * kSecond;
 // A write that cannot be repeated has more to lose if its server is only slow.
 constexpr int kFailedProbesForUnrepeatable = 3;
 
-bool may_have_arrived(http::Cause cause) {
-    switch (cause) {
-        case http::Cause::Lookup:
-        case http::Cause::Connect:
-        case http::Cause::ProxyUnusable:
-        case http::Cause::NoTls:
-        case http::Cause::UntrustedCertificate:
-        case http::Cause::ExpiredCertificate:
-        case http::Cause::WrongName:
-        case http::Cause::ClientCertificate:
-            return false;
-        default:
-            return true;
-    }
-}
-
 bool is_inconclusive(const Result<HttpReply>& result) {
     if (result) return is_unavailable(*result);
     const auto* request = result.error().detail<NoResponse>();

@@ -55,6 +55,22 @@ Error no_response_error(Error error, const std::string& address) {
     return std::move(error).with_detail(std::move(detail));
 }
 
+bool may_have_arrived(http::Cause cause) {
+    switch (cause) {
+        case http::Cause::Lookup:
+        case http::Cause::Connect:
+        case http::Cause::ProxyUnusable:
+        case http::Cause::NoTls:
+        case http::Cause::UntrustedCertificate:
+        case http::Cause::ExpiredCertificate:
+        case http::Cause::WrongName:
+        case http::Cause::ClientCertificate:
+            return false;
+        default:
+            return true;
+    }
+}
+
 Error with_unknown_outcome(Error error) {
     auto text = fmt::format("{}\n{}", error.message(), kUnknownOutcome);
     return std::move(error).with_message(std::move(text));

@@ -37,6 +37,9 @@ ErrorReason request_reason(const Error& error);
 // Marks an error of the HTTP client as a failure to reach the agent at `address`.
 Error no_response_error(Error error, const std::string& address);
 
+// Returns false if a request that failed for this cause certainly did not reach the agent.
+bool may_have_arrived(drover::http::Cause cause);
+
 inline constexpr std::string_view kUnknownOutcome =
     "It is not known whether the change was applied. Check that before you try again.";
 // Adds that text to the error of a write.

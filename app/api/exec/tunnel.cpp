@@ -22,8 +22,11 @@ constexpr int kIdleMax = 4;  // looks at a client that has everything and does n
 // On the session's strand.
 class Tunnel final : public Upgrade, public std::enable_shared_from_this<Tunnel> {
  public:
-    Tunnel(ExchangePtr exchange, Connection peer, std::string first)
-        : exchange_(std::move(exchange)), peer_(std::move(peer)), first_(std::move(first)) {}
+    Tunnel(ExchangePtr exchange, Connection peer, std::string first, std::string fallback)
+        : exchange_(std::move(exchange)),
+          peer_(std::move(peer)),
+          first_(std::move(first)),
+          fallback_(std::move(fallback)) {}
 
     void start(Stream client, std::string read_ahead, std::function<void()> ended) override {
         ended_ = std::move(ended);
@@ -36,6 +39,9 @@ class Tunnel final : public Upgrade, public std::enable_shared_from_this<Tunnel>
         inward_->write_and_run(asio::buffer(first_), then(&Tunnel::inward_ended));
         node_->async_read_some(outward_->buffer(), [self = shared_from_this()](error_code error, size_t got) {
             if (!self->ended_) return;
+            if (error && !self->fallback_.empty())
+                return self->note_answer(
+                    asio::buffer_copy(self->outward_->buffer(), asio::buffer(self->fallback_)));
             if (error == asio::error::eof) return self->outward_ended(RelayEnd::Eof);
             error ? self->close() : self->note_answer(got);
         });
@@ -113,6 +119,7 @@ class Tunnel final : public Upgrade, public std::enable_shared_from_this<Tunnel>
     const ExchangePtr exchange_;  // held: counts as under way
     Connection peer_;
     std::string first_;
+    const std::string fallback_;
     std::function<void()> ended_;
     std::optional<asio::steady_timer> timer_;
     std::optional<Stream> client_, node_;
@@ -124,8 +131,10 @@ class Tunnel final : public Upgrade, public std::enable_shared_from_this<Tunnel>
 
 }  // namespace
 
-std::shared_ptr<Upgrade> make_tunnel(ExchangePtr exchange, Connection peer, std::string first) {
-    return std::make_shared<Tunnel>(std::move(exchange), std::move(peer), std::move(first));
+std::shared_ptr<Upgrade> make_tunnel(ExchangePtr exchange, Connection peer, std::string first,
+                                     std::string fallback) {
+    return std::make_shared<Tunnel>(std::move(exchange), std::move(peer), std::move(first),
+                                    std::move(fallback));
 }
 
 }  // namespace drover::api

@@ -11,7 +11,8 @@
 namespace drover::api {
 
 // `first` is sent to the peer before anything else: the request. The peer's answer goes to the client as it
-// is.
-std::shared_ptr<Upgrade> make_tunnel(ExchangePtr exchange, drover::http::Connection peer, std::string first);
+// is. If the peer closes without one, the client gets the HTTP response `fallback`, unless that is empty.
+std::shared_ptr<Upgrade> make_tunnel(ExchangePtr exchange, drover::http::Connection peer, std::string first,
+                                     std::string fallback = "");
 
 }  // namespace drover::api

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Passing a /v1/client request on to the agent whose node has the allocation, by HTTP, once: a request that
-// was passed on already is never passed on again.
+// Finds the agent that must serve a request about an allocation, a node or a server, and forwards the request
+// to it. A node that cannot be dialled is reached through a reverse tunnel.
 #pragma once
 #include "api/server/exchange.h"
 

@@ -20,7 +20,7 @@ namespace drover::api {
 
 struct Services;
 
-// A request with this header was passed on by another agent, and goes no further.
+// Marks a request that another agent has forwarded. It is not dialled on again.
 inline constexpr std::string_view kForwarded = "x-drover-forwarded";
 
 // The body of an answer that is sent piece by piece. write() blocks until the piece is with the kernel and

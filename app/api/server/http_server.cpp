@@ -35,6 +35,8 @@ using drover::http::Connection;
 using drover::http::Stream;
 
 constexpr std::string_view kUnixPeer = "@";
+// Neither a Unix socket nor loopback, so TLS and all limits apply. All tunnels count as one client.
+constexpr std::string_view kTunnelPeer = "tunnel";
 
 struct BindAddress {
     asio::generic::stream_protocol::endpoint endpoint;
@@ -104,6 +106,7 @@ class HttpServer::Impl : public std::enable_shared_from_this<Impl> {
 
     Status listen(const std::vector<std::string>& bind);
     void serve(HttpOptions options);
+    void serve_tunnel(UniqueFd socket);
     void stop();
 
     Status listen_on(const std::string& text);
@@ -123,7 +126,7 @@ class HttpServer::Impl : public std::enable_shared_from_this<Impl> {
     void accept(Listener& listener);
     void accept_tasks();
     void accept_later(asio::steady_timer& timer, std::string_view why, std::function<void()> accept);
-    void on_connection(UniqueFd fd, const std::string& task = "");
+    void on_connection(UniqueFd fd, const std::string& remote, bool of_task = false);
     std::string too_many(const std::string& client) const;
     void forget(const SessionHandle* session, const std::string& client);
 
@@ -220,7 +223,9 @@ void HttpServer::Impl::accept(Listener& listener) {
             return accept_later(listener.retry, std::strerror(number),
                                 [this, &listener] { accept(listener); });
         accept(listener);  // first, so that an exception cannot stop the listener
-        if (fd) on_connection(std::move(fd));
+        if (!fd) return;
+        const auto remote = address_text(fd.get(), true);
+        on_connection(std::move(fd), remote);
     });
 }
 
@@ -241,13 +246,20 @@ void HttpServer::Impl::accept_tasks() {
         if (!visitor)
             return accept_later(tasks_retry_, visitor.error().message(), [this] { accept_tasks(); });
         accept_tasks();
-        if (*visitor) on_connection(std::move((*visitor)->connection), (*visitor)->task);
+        if (*visitor)
+            on_connection(std::move((*visitor)->connection), fmt::format("{}{}", kUnixPeer, (*visitor)->task),
+                          true);
     });
 }
 
-void HttpServer::Impl::on_connection(UniqueFd fd, const std::string& task) {
+void HttpServer::Impl::serve_tunnel(UniqueFd socket) {
+    asio::post(loops_.front().io, [this, fd = std::move(socket)]() mutable {
+        on_connection(std::move(fd), std::string(kTunnelPeer));
+    });
+}
+
+void HttpServer::Impl::on_connection(UniqueFd fd, const std::string& remote, bool of_task) {
     auto& on = loops_[accepted_++ % loops_.size()].io;
-    const auto remote = task.empty() ? address_text(fd.get(), true) : fmt::format("{}{}", kUnixPeer, task);
     const auto client = remote.substr(0, remote.rfind(':'));
     std::unique_lock lock(mutex_);
     if (stopping_) return;  // stop() has closed those that were there before
@@ -262,7 +274,7 @@ void HttpServer::Impl::on_connection(UniqueFd fd, const std::string& task) {
          .tls = starts_with(remote, kUnixPeer) || !services_->options.tls ? nullptr
                                                                           : services_->options.tls->context(),
          .remote = remote,
-         .of_task = !task.empty(),
+         .of_task = of_task,
          .refusal = std::move(refusal)},
         *services_, [this, client, refused, handle] { forget(*handle, refused ? "" : client); });
     *handle = session.get();
@@ -361,6 +373,10 @@ Status HttpServer::also_listen(const std::string& address) {
 
 void HttpServer::serve(HttpOptions options) {
     impl_->serve(std::move(options));
+}
+
+void HttpServer::serve_tunnel(UniqueFd socket) {
+    impl_->serve_tunnel(std::move(socket));
 }
 
 Result<std::unique_ptr<HttpServer>> HttpServer::start(HttpOptions options) {

@@ -14,6 +14,7 @@
 
 #include "api/routes/web_ui.h"
 #include "api/server/limits.h"
+#include "base/fd.h"
 #include "base/result.h"
 #include "http/tls_server.h"
 
@@ -64,6 +65,7 @@ struct HttpLimits {
 
 class AuditTrail;
 class Exchange;
+class ReverseTunnels;
 struct Services;
 
 struct HttpOptions {
@@ -81,6 +83,7 @@ struct HttpOptions {
     std::function<drover::http::TlsOptions(const std::string& region)> agents_tls;
     std::vector<std::string> allowed_hosts;  // for browsers (host_check.h); empty: any
     AuditTrail* audit = nullptr;             // null: none; must outlive the server
+    ReverseTunnels* tunnels = nullptr;  // to nodes that cannot be dialled; if set, must outlive the server
     // Where tasks ask, always with a token; null: nowhere.
     std::shared_ptr<ports::TaskSockets> tasks;
     // Whether callers need a token while no server has said so yet.
@@ -106,6 +109,10 @@ class HttpServer {
     void serve(HttpOptions options);                                        // once
     static Result<std::unique_ptr<HttpServer>> start(HttpOptions options);  // both
     ~HttpServer();                                                          // stops
+
+    // Serves a reverse tunnel as it would a TCP connection from another machine. Thread-safe; call it after
+    // serve() and before stop().
+    void serve_tunnel(UniqueFd socket);
 
     const Services& services() const;  // after serve()
     bool beyond_this_machine() const;  // others can reach it

@@ -13,6 +13,7 @@ constexpr uint64_t kBodyFileBytesMax = 1ull << 40;  // of a body that goes to th
 constexpr size_t kLargeBodyBytes = 64U << 10U;      // from this size, a body counts for the two limits below
 constexpr uint64_t kRequestBodiesBytesMax = 32U << 20U;
 constexpr uint64_t kResponseBodiesBytesMax = 64U << 20U;
+constexpr size_t kTunnelBodyBytesMax = 1U << 20U;  // of a request that is forwarded through a reverse tunnel
 constexpr size_t kQueryParamsMax = 128;
 constexpr size_t kPathBytesMax = 8u << 10;
 constexpr int kConnectionsPerClientMax = 100;  // Nomad's http_max_conns_per_client

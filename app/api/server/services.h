@@ -8,6 +8,7 @@
 
 #include "api/server/http_server.h"
 #include "api/server/rate_limiter.h"
+#include "api/tunnel/slow_dials.h"
 #include "base/byte_semaphore.h"
 #include "base/thread_pool.h"
 
@@ -26,6 +27,7 @@ struct Services {
     ThreadPool streams;
     ThreadPool readers;  // of what body_pump sends: at most one job for each connection
     RateLimiter rate_limiter{options.limits.requests_per_client_max};
+    SlowDials slow_dials;
     ByteSemaphore request_bodies{options.limits.request_bodies_bytes_max};
     ByteSemaphore response_bodies{options.limits.response_bodies_bytes_max};
     std::atomic<uint64_t> requests{0};

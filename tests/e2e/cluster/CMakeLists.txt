@@ -7,6 +7,7 @@ drover_python_test(NAME cluster_machine_setup SLOW LABEL e2e SCRIPT machine_setu
 drover_python_test(NAME cluster_isolated_server LABEL e2e SCRIPT isolated_server_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_full_follower SLOW LABEL e2e SCRIPT full_follower_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_keepalive LABEL e2e SCRIPT keepalive_test.py TIMEOUT 600)
+drover_python_test(NAME cluster_closed_port LABEL e2e SCRIPT closed_port_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_silent_node SLOW LABEL e2e SCRIPT silent_node_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_scheduler_workers LABEL e2e SCRIPT scheduler_workers_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_repair SLOW LABEL e2e SCRIPT repair_test.py TIMEOUT 900
