@@ -10,22 +10,31 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kDiskIdleTimeoutNs = 30 * kSecond;  // how long the other node may stay silent
 constexpr auto kDiskRetryInterval = std::chrono::milliseconds(500);
 constexpr const char* kIncomingDisk = "alloc/tmp/.incoming";  // a download in progress
 constexpr const char* kReceivedDisk = "alloc/tmp/.received";  // a completed download
 
+// Returns the text for a node that could not be connected to, or "" for any other error.
+std::string describe_closed_port(const Error& error) {
+    const auto cause = http::cause_of(error);
+    if (cause != http::Cause::Connect && cause != http::Cause::Lookup) return "";
+    return http::describe(*error.detail<http::Failure>()) +
+           ". Disk migration needs that node's HTTP port to be open to this node";
+}
+
 }  // namespace
 
 DiskTransfer::DiskTransfer(const http::Client& peers, const std::string& alloc_root,
-                           const std::string& alloc_id, DiskParts parts)
+                           const std::string& alloc_id, DiskParts parts, int64_t idle_timeout_ns)
     : peers_(peers),
       alloc_root_(alloc_root),
       dir_(join_path(alloc_root, alloc_id)),
-      parts_(std::move(parts)) {}
+      parts_(std::move(parts)),
+      idle_timeout_ns_(idle_timeout_ns) {}
 
 std::string DiskTransfer::run(const model::Handover& handover) {
     std::string success, failure;
+    std::string unreachable;  // the outcome for an older disk must not hide this
     for (const auto& predecessor : handover.predecessors()) {
         const auto disk = "the disk of allocation " + short_id(predecessor.alloc_id());
         success = "Migrated " + disk;
@@ -33,8 +42,13 @@ std::string DiskTransfer::run(const model::Handover& handover) {
         if (!found) failure = fmt::format("Starting without {}: {}", disk, found.error().message());
         ran_out_of_space_ = !found && found.error().system_errno() == ENOSPC;
         if (ran_out_of_space_) return failure;
-        if (found && *found) return success;
+        if (const auto why = found ? "" : describe_closed_port(found.error());
+            !why.empty() && unreachable.empty())
+            unreachable = fmt::format("Starting without {}: {}", disk, why);
+        if (found && *found)
+            return unreachable.empty() ? success : fmt::format("{}. {} instead", unreachable, success);
     }
+    if (!unreachable.empty()) return unreachable;
     return failure.empty() ? success : failure;
 }
 
@@ -74,7 +88,7 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
 
 Status DiskTransfer::fetch(const Predecessor& from, const Directory& dir) {
     DROVER_TRY(const auto response, request_archive(from));
-    return receive([&] { return response->read(mono_now() + kDiskIdleTimeoutNs); }, dir);
+    return receive([&] { return response->read(mono_now() + idle_timeout_ns_); }, dir);
 }
 
 // Unpacks into a staging directory, and installs the files only after all are synced to disk.
@@ -107,14 +121,14 @@ Result<std::unique_ptr<http::Exchange>> DiskTransfer::request_archive(const Pred
                               source.tls() ? "https" : "http", source.http_address(), from.alloc_id());
     request.headers = {{model::kDiskTokenHeader, source.token()}};
     request.canceller = &canceller_;
-    for (int64_t deadline = mono_now() + kDiskIdleTimeoutNs;;) {
-        auto response = peers_.begin(request, mono_now() + kDiskIdleTimeoutNs);
+    for (int64_t deadline = mono_now() + idle_timeout_ns_;;) {
+        auto response = peers_.begin(request, mono_now() + idle_timeout_ns_);
         if (response && (*response)->status() == 200) return response;
         if (response && (*response)->status() != 409)
             return make_error(Code::Unknown, "{} responded with {}: {}", source.http_address(),
                               (*response)->status(),
                               (*response)->read_all(mono_now() + kSecond, 1024).value_or(""));
-        if (response) deadline = mono_now() + kDiskIdleTimeoutNs;
+        if (response) deadline = mono_now() + idle_timeout_ns_;
         if (!response && mono_now() > deadline) return response;
         if (stopped_.wait_for(kDiskRetryInterval) == std::future_status::ready)
             return make_error(Code::Cancelled, "the allocation is stopping");

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "agent/storage/volumes/disk.h"
+#include "base/clock.h"
 #include "http/client.h"
 #include "proto/model/allocation.pb.h"
 
@@ -16,8 +17,9 @@ namespace drover::agent {
 
 class DiskTransfer {
  public:
+    // `idle_timeout_ns` is how long the other node may stay silent or unreachable.
     DiskTransfer(const http::Client& peers, const std::string& alloc_root, const std::string& alloc_id,
-                 DiskParts parts);
+                 DiskParts parts, int64_t idle_timeout_ns = 30 * kSecond);
 
     // Returns the outcome as the text of a task event. May block for many minutes. There must be at least one
     // predecessor, and those on this node must have ended.
@@ -37,6 +39,7 @@ class DiskTransfer {
     const http::Client& peers_;
     const std::string alloc_root_, dir_;
     const DiskParts parts_;
+    const int64_t idle_timeout_ns_;
     http::Canceller canceller_;
     bool cancelled_ = false;
     bool ran_out_of_space_ = false;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests disk handover within one node. tests/e2e/handover_test.py covers handover between nodes.
+#include "agent/alloc/hooks/disk_transfer.h"
 #include "agent/testing/test_agent.h"
+#include "tests/support/ports.h"
 
 namespace drover::agent {
 namespace {
@@ -67,6 +69,28 @@ TEST_F(HandoverHookTest, AnEventSaysWhyTheDiskIsMissing) {
     give();
     EXPECT_TRUE(shows("Starting without the disk of allocation " + short_id(id) + ": its node is down"));
     EXPECT_TRUE(agent_->wait_status(alloc_.id(), "running"));
+}
+
+TEST_F(HandoverHookTest, AClosedPortIsNamedEvenIfAnOlderDiskIsFound) {
+    const auto remote = add_predecessor();
+    const auto address = fmt::format("127.0.0.1:{}", free_port());
+    alloc_.mutable_handover()->mutable_predecessors(0)->mutable_disk()->set_http_address(address);
+    ASSERT_TRUE(make_dirs(path(alloc_.id(), "alloc/tmp")) && make_dirs(path(alloc_.id(), "alloc/data")));
+    const http::Client peers;
+    const auto transfer = [&] {
+        return DiskTransfer(peers, dir_ + "/alloc", alloc_.id(), disk_parts({}), kSecond)
+            .run(alloc_.handover());
+    };
+    const auto closed = fmt::format(
+        "Starting without the disk of allocation {}: cannot connect to {}: connection refused. Disk "
+        "migration "
+        "needs that node's HTTP port to be open to this node",
+        short_id(remote), address);
+    EXPECT_EQ(transfer(), closed);
+    const auto older = add_predecessor();
+    store(older, "alloc/data", "older");
+    EXPECT_EQ(transfer(),
+              fmt::format("{}. Migrated the disk of allocation {} instead", closed, short_id(older)));
 }
 
 TEST_F(HandoverHookTest, AReplacementStoppedBeforeItBeganEndsWhileTheOriginalRuns) {
