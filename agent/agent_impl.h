@@ -120,10 +120,11 @@ class ClientAgent::Impl {
         [this] { change_node([this](model::Node& own) { conditions_.apply(own); }); }};
     bool bridge_works_ = false;  // only check_bridge() uses it
 
-    std::mutex machine_mutex_;             // guards the next three; taken before node_mutex_
+    std::mutex machine_mutex_;             // guards the next four; taken before node_mutex_
     model::Node machine_{*options_.node};  // the fingerprint, from which describe_node() derives the node
     fingerprint::Refresher refresher_{*options_.config};
     LostAddresses lost_addresses_;
+    bool stopping_ = false;  // describe_node() needs components that stop() removes
 
     // Torn down by stop() in the order that matters; what is left goes in reverse order of declaration.
     std::unique_ptr<Store> store_;

@@ -13,6 +13,10 @@ constexpr int64_t kFlushNs = 5 * kSecond;
 void ClientAgent::Impl::stop(StopKind kind) {
     std::lock_guard lock(stop_mutex_);
     if (std::exchange(stopped_, true)) return;
+    {
+        const std::lock_guard machine_lock(machine_mutex_);
+        stopping_ = true;
+    }
     if (store_) store_->on_fault(nullptr);
     if (disks_) disks_->stop();
     if (node_check_) node_check_->stop();

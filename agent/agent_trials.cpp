@@ -5,6 +5,7 @@
 #include "agent/network/bridge_config.h"
 #include "agent/trials/write_trial.h"
 #include "base/interfaces.h"
+#include "model/image_tasks.h"
 #include "net/probe.h"
 
 namespace drover::agent {
@@ -61,6 +62,7 @@ void ClientAgent::Impl::check_state_writable() {
 
 void ClientAgent::Impl::check_machine() {
     const std::lock_guard lock(machine_mutex_);
+    if (stopping_) return;
     bool changed = refresher_.refresh(machine_);
     if (const auto missing = missing_addresses(registry_->addresses(), machine_))
         changed |= lost_addresses_.update(*missing, machine_, mono_now());
@@ -78,6 +80,7 @@ void ClientAgent::Impl::check_bridge() {
 }
 
 void ClientAgent::Impl::note_missing_driver(const DriverStatus& status) {
+    if (status.name == model::kDockerDriver && client_.docker_driver() == model::kOciDriver) return;
     const auto current = node();
     const auto before = current->drivers().find(status.name);
     const bool was_detected = before != current->drivers().end() && before->second.detected();

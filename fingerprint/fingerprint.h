@@ -46,6 +46,7 @@ class Refresher {
     const agentconfig::AgentConfig& config_;
     const std::string root_;
     std::string online_cores_;
+    bool had_usable_address_ = false;
     bool advertises_own_address_ = false;  // and the agent would also respond at another one
 };
 

@@ -3,9 +3,11 @@
 // addresses. The modes other than "host" are in cni.cpp.
 #include <arpa/inet.h>
 #include <ifaddrs.h>
+#include <linux/if_addr.h>
 #include <net/if.h>
 #include <netdb.h>
 #include <netpacket/packet.h>
+#include <set>
 
 #include "base/fd.h"
 #include "base/host_port.h"
@@ -153,6 +155,21 @@ void add_alias(model::NodeNetworkResource* to, const Address& address, const std
     out->set_reserved_ports(reserved);
 }
 
+// Moves IPv6 privacy addresses, and others that are about to go, behind the rest.
+void put_lasting_first(const Input& input, std::vector<Address>& addresses) {
+    if (std::ranges::count(addresses, "ipv6", &Address::family) < 2) return;
+    std::set<std::string> passing;  // in hexadecimal
+    for (const auto& line : split(read_line(input, "/proc/net/if_inet6"), '\n')) {
+        const auto fields = split(line, ' ');
+        if (fields.size() > 4 &&
+            (std::strtoul(fields[4].c_str(), nullptr, 16) & (IFA_F_TEMPORARY | IFA_F_DEPRECATED)) != 0)
+            passing.insert(fields[0]);
+    }
+    std::ranges::stable_partition(addresses, [&](const Address& address) {
+        return !passing.contains(fmt::format("{:02x}", fmt::join(address.bytes, "")));
+    });
+}
+
 std::string host_part(const std::string& address) {
     const auto parsed = parse_host_port(address);
     return parsed ? parsed->host : "";
@@ -230,6 +247,7 @@ Status detect_network(const Input& input, model::Node& node) {
     std::vector<Address> own = name.empty() ? std::vector<Address>() : device->addresses;
     if (!std::ranges::all_of(own, &Address::link_local))
         std::erase_if(own, [](const Address& address) { return address.link_local; });
+    put_lasting_first(input, own);
     const std::string preferred = input.config.client().preferred_address_family();
     std::stable_sort(own.begin(), own.end(), [&](const Address& a, const Address& b) {
         const std::string first = preferred.empty() ? "ipv4" : preferred;

@@ -10,6 +10,7 @@
 #include "fingerprint/detector.h"
 #include "fingerprint/fingerprint.h"
 #include "fingerprint/rdma.h"
+#include "model/local_address.h"
 #include "model/node_conditions.h"
 
 namespace drover::fingerprint {
@@ -33,6 +34,22 @@ void replace_host_networks(Networks& networks, Networks fresh) {
     for (const auto& network : networks)
         if (network.mode() != "host") *fresh.Add() = network;
     networks = std::move(fresh);
+}
+
+bool has_usable_address(const model::Node& node) {
+    const auto found = node.attributes().find(kDefaultAddressAttribute);
+    return found != node.attributes().end() && !model::is_local_address(found->second);
+}
+
+void drop_default_address(model::Node& node) {
+    if (node.mutable_attributes()->erase(kDefaultAddressAttribute) == 0) return;
+    model::add_condition(node, {model::ConditionKind::NoAddress, "", "only a local address is left"});
+    node.mutable_node_resources()->clear_networks();
+    for (auto& network : *node.mutable_node_resources()->mutable_node_networks()) {
+        auto& addresses = *network.mutable_addresses();
+        const auto is_default = [](const auto& address) { return address.alias() == "default"; };
+        addresses.erase(std::remove_if(addresses.begin(), addresses.end(), is_default), addresses.end());
+    }
 }
 
 // Returns nothing if the interfaces cannot be read.
@@ -76,6 +93,12 @@ void Refresher::refresh_addresses(model::Node& node) {
         if (found.error().code() != Code::InvalidArgument) return;
         model::add_condition(fresh, {model::ConditionKind::NoAddress, "", found.error().message()});
     }
+    // Ports that were placed on loopback or a link-local address during an outage would stay there.
+    had_usable_address_ |= has_usable_address(node);
+    if (had_usable_address_ && !has_usable_address(fresh)) {
+        if (config_.server().enabled()) return;  // it can still run tasks, like a laptop that is offline
+        drop_default_address(fresh);
+    }
     auto& resources = *node.mutable_node_resources();
     replace_host_networks(*resources.mutable_networks(), fresh.node_resources().networks());
     replace_host_networks(*resources.mutable_node_networks(), fresh.node_resources().node_networks());
@@ -87,7 +110,7 @@ void Refresher::refresh_addresses(model::Node& node) {
     if (!advertises_own_address_ || !advertised) return;
     const auto& ip = (*fresh.mutable_attributes())[kDefaultAddressAttribute];
     // The agent may listen on IPv4 only.
-    const bool can_replace = ip.find('.') != std::string::npos && !ip.starts_with("127.");
+    const bool can_replace = ip.find('.') != std::string::npos && !model::is_local_address(ip);
     if (ip == advertised->host || has_advertised_address(config_).value_or(true))
         node.set_http_addr(config_.advertise().http());
     else if (can_replace)

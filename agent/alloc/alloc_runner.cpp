@@ -71,7 +71,7 @@ void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, 
         auto& runner = tasks_[name];
         runner = std::make_shared<TaskRunner>(
             deps_.tasks, strand_, alloc_, name, [this] { evaluate_soon(); },
-            [this](Done done) { check_hooks(std::move(done)); });
+            [this, name](Done done) { check_start(name, std::move(done)); });
         runner->set_deadline_source([this] { return machine_.deadline(unix_now()); });
         runner->set_restart_handler([this, name](const std::string& reason) {
             input(alloc_event::Restart{{name}, reason});
@@ -226,7 +226,25 @@ void AllocRunner::perform(const alloc_action::ResumeStarts& action) {
     for (const auto& done : std::exchange(starts_, {})) done(status);
 }
 
-// Before each start of a task.
+// On a broken disk, a start fails. That would end the whole allocation, so it waits while a main task runs.
+void AllocRunner::check_start(const std::string& name, Done done) {
+    auto& task = *tasks_.at(name);
+    const auto fault = deps_.store.fault();
+    if (fault.empty()) {
+        if (task.machine().node_wait()) task.await_node("");
+        return check_hooks(std::move(done));
+    }
+    const auto is_at_work = [](const TaskView& other) { return other.held && other.role == TaskRole::Main; };
+    if (task.stop_request().kills() || shutting_down_ || std::ranges::none_of(views(), is_at_work))
+        return done(Error(Code::Unavailable, events::unwritable_state(fault)));
+    task.await_node("Waiting, because " + events::unwritable_state(fault));
+    const auto timer = std::make_shared<boost::asio::steady_timer>(strand_, std::chrono::seconds(1));
+    timer->async_wait(
+        [weak = weak_from_this(), timer, name, done = std::move(done)](const boost::system::error_code&) {
+            if (const auto self = weak.lock(); self && !self->detached_) self->check_start(name, done);
+        });
+}
+
 void AllocRunner::check_hooks(Done done) {
     hooks_->make();
     if (!hooks_->any()) return done({});

@@ -144,6 +144,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void perform(const alloc_action::Remove& action);
     void perform(const alloc_action::Release& action);
 
+    void check_start(const std::string& name, Done done);
     void check_hooks(Done done);
     void stop_own_hooks();
     void log_hook(const char* what, size_t row, const Status& status) const;

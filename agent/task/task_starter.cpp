@@ -79,10 +79,6 @@ TaskStarter::TaskStarter(ManagedTask& task, StartCheck start_check, TaskContextB
 void TaskStarter::set_up() {
     progress_.wait_for("the allocation's network and volumes");
     if (cleanup_.releasing()) return cleanup_.after_release([this] { set_up(); });
-    if (const auto fault = task_.deps().store.fault(); !fault.empty())
-        return task_.on_strand([this, fault] {
-            setup_failed(events::setup_failure(unix_now(), events::unwritable_state(fault)), Retry::No);
-        })();
     cleanup_.set_logs_drained(false);
     start_check_(task_.on_strand([this](const Status& ready) {
         if (ready) return ask_capabilities();

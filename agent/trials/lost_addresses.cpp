@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/local_address.h"
 #include "model/node_conditions.h"
 #include "model/node_faults.h"
 #include "proto/model/model.pb.h"
@@ -13,17 +14,13 @@ namespace {
 // Longer than the renewal of a DHCP lease or the restart of a network service.
 constexpr int64_t kAddressGraceNs = kMinute;
 
-// Returns true if the node offers an address of the same family that other machines can use. A link-local
-// address is what an interface is left with when it loses its lease.
+// Returns true if the node offers an address of the same family that other machines can use.
 bool offers_replacement(const model::Node& machine, const std::string& lost) {
     const auto is_v6 = [](const std::string& ip) { return ip.find(':') != std::string::npos; };
     for (const auto& network : machine.node_resources().node_networks())
-        for (const auto& address : network.addresses()) {
-            const auto& ip = address.address();
-            const bool is_local = ip.starts_with("127.") || ip.starts_with("169.254.") || ip == "::1" ||
-                                  ip.starts_with("fe80:");
-            if (!is_local && is_v6(ip) == is_v6(lost)) return true;
-        }
+        for (const auto& offered : network.addresses())
+            if (!model::is_local_address(offered.address()) && is_v6(offered.address()) == is_v6(lost))
+                return true;
     return false;
 }
 

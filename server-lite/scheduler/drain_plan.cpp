@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/drain_plan.h"
 
-#include "model/node_conditions.h"
 #include "model/status.h"
 #include "model/template_errors.h"
 #include "server-lite/runs/dependencies.h"
@@ -46,17 +45,6 @@ bool others_are_leaving(const State& state, const model::Node& node) {
     });
 }
 
-// Returns why a system job's allocation would not be replaced on its node, or an empty string.
-std::string obstacle_on_own_node(const State& state, const DrainedGroup& drained, const AllocRecord& record) {
-    const auto node = state.node(record.brief.node_id);
-    if (!node || !node_ready(*node)) return "its node is not eligible";
-    for (const auto& condition : model::conditions_of(*node))
-        if (condition.rule().withheld == model::Withheld::Everything ||
-            model::find_withholding({condition}, *drained.group))
-            return fmt::format("its node {}", condition.rule().clause);
-    return GroupFeasibility(*drained.job, *drained.group, &state).reason(*node);
-}
-
 bool has_failing_template(const AllocRecord& record) {
     return std::ranges::any_of(record.alloc->task_states(), [](const auto& task) {
         return task.second.state() != model::kTaskStateDead && !model::failing_templates(task.second).empty();
@@ -72,12 +60,6 @@ std::map<AllocPtr, std::string> try_to_move(const State& current, const std::vec
     Seeded seeded(0);
     for (const auto& [key, one] : by_group(current, records)) {
         if (!one.group) continue;
-        if (one.job->type() == model::kJobTypeSystem) {
-            for (const auto& record : one.records)
-                if (auto obstacle = obstacle_on_own_node(current, one, *record); !obstacle.empty())
-                    unmovable[record] = std::move(obstacle);
-            continue;
-        }
         const auto wish =
             Fallback(current, one.job).resolve({"", one.group, one.records.front(), std::nullopt});
         const State before = state;  // the placer refers to it
@@ -89,8 +71,9 @@ std::map<AllocPtr, std::string> try_to_move(const State& current, const std::vec
             }
             placer.stopped(*record);
             model::AllocationMetric metric;
-            auto option =
-                placer.select({wish.group, {}, "", "", record->alloc->name(), {}, record.get()}, metric);
+            const auto only_node = one.job->type() == model::kJobTypeSystem ? record->alloc->node_id() : "";
+            auto option = placer.select(
+                {wish.group, {}, "", only_node, record->alloc->name(), {}, record.get()}, metric);
             if (!option) {
                 const bool by_volume = metric.constraint_filtered().contains(kNoVolumes);
                 metric.clear_shortages();
@@ -167,8 +150,8 @@ std::vector<AllocPtr> allocs_to_evacuate(const State& state, const model::Node& 
         return !has_evacuated_device(state, *record) && !has_evacuated_address(node, *record);
     });
     for (const auto& record : state.node_allocs(node.id()))
-        if (record->job->type() == model::kJobTypeSystem && stays_on_node(*record->alloc) &&
-            has_evacuated_address(node, *record))
+        if (record->job->type() == model::kJobTypeSystem && node_ready(node) &&
+            stays_on_node(*record->alloc) && has_evacuated_address(node, *record))
             records.push_back(record);
     return records;
 }

@@ -50,7 +50,9 @@ class MonitoredVolumes : public testing::Test {
     }
     bool is_replaced(const std::string& key) {
         monitor_->apply(node_);
-        return model::reports_condition(node_, model::ConditionKind::VolumeReplaced, key);
+        return std::ranges::any_of(model::conditions_of(node_), [&](const model::NodeCondition& one) {
+            return one.kind == model::ConditionKind::VolumeReplaced && one.subject == key;
+        });
     }
 
     std::string dir_ = "/tmp/drover-volumes-XXXXXX";

@@ -40,7 +40,7 @@ void check_conditions(const Host& host, AgentState agent, const model::Node& fin
     const bool runs = agent == AgentState::Healthy || agent == AgentState::Unhealthy;
     const auto registered = runs ? read_registered_node(host, client.state_dir()) : Error();
     auto conditions = model::conditions_of(registered ? *registered : fingerprinted);
-    if (!registered && host.root)
+    if (!registered)
         if (auto fault = agent::try_writing({client.state_dir(), client.alloc_dir()}); !fault.empty())
             conditions.push_back({Kind::StateUnwritable, "", std::move(fault)});
     // Other checks find these without an agent, and know more about their remedies.

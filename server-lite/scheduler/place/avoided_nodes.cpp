@@ -200,12 +200,13 @@ OtherNodes::OtherNodes(const State& state, const model::Job& job, const model::T
     const NodeUsage idle;
     for (const auto& entry : cache->entries) {
         const auto& node = *entry.node;
-        const bool is_open = node_ready(node) && !entry.check_fails && !suspects.nodes.contains(entry.id);
+        const bool is_open = node_ready(node) && !suspects.nodes.contains(entry.id);
         if (!is_open || !in_pool(job, node) || !in_datacenters(job, node) ||
             !view.feasibility.reason(node).empty())
             continue;
-        const CandidateNode empty{entry.node,           entry.available, entry.allocs_max, entry.kind,
-                                  entry.hardware.get(), &idle,           entry.has_gpus};
+        CandidateNode empty{entry.node,           entry.available, entry.allocs_max, entry.kind,
+                            entry.hardware.get(), &idle,           entry.has_gpus};
+        empty.conditions = entry.conditions.get();
         if (check_fit(view, empty, idle).misfit) continue;
         const auto free = Amounts::free_on(node, idle);
         int64_t slots = 1;

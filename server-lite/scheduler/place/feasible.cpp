@@ -225,6 +225,13 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
         if (!check_constraint(*c, node)) return constraint_text(*c);
     if (auto reason = missing_devices_reason(devices_, node); !reason.empty()) return reason;
     if (auto reason = network_or_volume_reason(node); !reason.empty()) return reason;
+    // This is no reason against an update in place, which keeps its ports. The address may soon be back.
+    for (const auto& network : group_.networks())
+        for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
+            for (const auto& port : *ports)
+                if (!port.host_network().empty() && address_of(node, port.host_network()).empty())
+                    return fmt::format("missing host network \"{}\" for port \"{}\"", port.host_network(),
+                                       port.label());
     return ipv6_port_reason(group_, node);
 }
 
@@ -257,11 +264,6 @@ std::string GroupFeasibility::network_or_volume_reason(const model::Node& node) 
         for (const auto& have : node.node_resources().networks()) found |= have.mode() == mode;
         for (const auto& have : node.node_resources().node_networks()) found |= have.mode() == mode;
         if (!found) return "missing network";
-        for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
-            for (const auto& port : *ports)
-                if (!port.host_network().empty() && address_of(node, port.host_network()).empty())
-                    return fmt::format("missing host network \"{}\" for port \"{}\"", port.host_network(),
-                                       port.label());
     }
     for (const auto* volume : volumes_) {
         auto have = node.host_volumes().find(volume->source());
