@@ -41,7 +41,7 @@ Status ClientAgent::Impl::start() {
     node->set_secret_id(identity_.secret_id);
     metadata_->set_static(*node);
     metadata_->apply(*node);
-    volume_monitor_ = std::make_unique<VolumeMonitor>(io_, prober_, client_.state_dir(), *node, [this] {
+    volume_monitor_ = std::make_unique<VolumeMonitor>(io_, prober_, client_.state_dir(), node->id(), client_, [this] {
         change_node([this](model::Node& own) { volume_monitor_->apply(own); });
     });
     volume_monitor_->apply(*node);
@@ -321,7 +321,6 @@ void ClientAgent::Impl::describe_node() {
         integrations_->apply(node);
         csi_->plugins.apply(node);
         disks_->apply(node);
-        volume_monitor_->set_static(node);
         volume_monitor_->apply(node);
         conditions_.apply(node);
         lost_addresses_.apply(node);

@@ -91,6 +91,7 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
          .awaits = "the run's environment"},
         {.name = "usage", .make = inject(make_usage_hook, agent.device_stats)},
         {.name = "device_health", .make = inject(make_device_health_hook, agent.device_fault)},
+        {.name = "gang_port", .make = make_gang_port_hook},
         {.name = "services", .make = inject(make_services_hook, std::ref(agent.services), agent.tokens)},
     };
 }

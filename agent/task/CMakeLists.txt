@@ -39,6 +39,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup fingerprint tem
     hooks/devices_hook.cpp
     hooks/dispatch_payload_hook.cpp
     hooks/env_hook.cpp
+    hooks/gang_port_hook.cpp
     hooks/host_volumes_hook.cpp
     hooks/identity_hook.cpp
     hooks/init_hook.cpp

@@ -255,6 +255,10 @@ model::TaskEvent hook_message(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Task hook message", message);
 }
 
+model::TaskEvent leader_unreachable(int64_t now_ns, std::string_view message) {
+    return with_message(now_ns, model::kLeaderUnreachableEvent, message);
+}
+
 model::TaskEvent hook_failed(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Task hook failed", message);
 }

@@ -57,6 +57,7 @@ model::TaskEvent alloc_unhealthy(int64_t now_ns, std::string_view why);
 model::TaskEvent about_template(int64_t now_ns, std::string_view message);
 model::TaskEvent hook_message(int64_t now_ns, std::string_view message);
 model::TaskEvent hook_failed(int64_t now_ns, std::string_view message);
+model::TaskEvent leader_unreachable(int64_t now_ns, std::string_view message);
 model::TaskEvent device_failed(int64_t now_ns, std::string_view message);
 // Marks the event as the reason why a batch task failed through no fault of its own.
 model::TaskEvent as_interruption(model::TaskEvent event);

@@ -20,5 +20,7 @@ inline constexpr const char* kCdiMissingIds = "unique.cdi_missing_ids";
 inline constexpr const char* kInMaintenance = "for maintenance; afterwards, run `drover node gpus return`";
 // A key in the details of a task event that a faulty device caused.
 inline constexpr const char* kDeviceFaultDetail = "device_fault";
+// The type of the task event of a gang's member that cannot connect to rank 0.
+inline constexpr const char* kLeaderUnreachableEvent = "Gang Leader Unreachable";
 
 }  // namespace drover::model

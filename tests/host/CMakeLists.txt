@@ -17,6 +17,7 @@ drover_host_test(cgroup_conformance host-long unified_cgroup_test.py ARGS Unifie
 drover_host_test(cgroup_plugin_check host-long unified_cgroup_test.py ARGS UnifiedCgroup.test_plugin_check)
 drover_host_test(firewall host-long firewall_test.py TIMEOUT 3600)
 drover_host_test(network_homes host-long network_homes_test.py TIMEOUT 3600)
+drover_host_test(ordinary_year host-long ordinary_year_test.py TIMEOUT 3600)
 drover_host_test(pressure host-long pressure_test.py)
 
 drover_python_test(NAME microvm_firecracker LABEL long SCRIPT nested_kvm.py TIMEOUT 3600 PROCESSORS 4

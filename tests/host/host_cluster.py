@@ -27,11 +27,11 @@ def shell_job(name: str, script: str, driver: str = "exec", **group: Any) -> Any
 
 
 class Cluster:
-    """Runs `cluster init -client` on a machine, and connects a CLI to it from outside, where it runs much faster."""
+    """Runs `cluster init` on a machine, and connects a CLI to it from outside, where it runs much faster."""
 
-    def __init__(self, machine: Machine, flags: str = "") -> None:
+    def __init__(self, machine: Machine, flags: str = "", client: bool = True) -> None:
         self._env = {"XDG_CONFIG_HOME": str(machine.directory), "PATH": os.environ["PATH"]}
-        self.init_output = machine.run(f"drover cluster init -client {flags}")
+        self.init_output = machine.run(f"drover cluster init {'-client' if client else ''} {flags}")
         connect, = re.findall(r"drover (cluster connect .*)", self.init_output)
         self.cli(*connect.split())
 

@@ -83,7 +83,20 @@ class Machine:
         command = qemu_command if self.qemu else uml_command
         (self.directory / "console").write_text("")
         self._start(command(self._image, self.directory / "disk", self.name, self._mac, parameters))
+        self._connect()
 
+    def renumber(self) -> None:
+        """Replaces the machine's address, as a new DHCP lease does."""
+        old, self.address = self.address, f"192.0.2.{next(_numbers)}"
+        self.run(f"""systemd-run --on-active=1 --timer-property=AccuracySec=1ms sh -c '
+            ip address delete {old}/24 dev {self.interface}; ip address add {self.address}/24 dev {self.interface}
+            ip route add default via {GATEWAY}'""")
+        connection = self._processes.pop()
+        connection.terminate()
+        connection.wait()
+        self._connect()
+
+    def _connect(self) -> None:
         def running() -> bool:
             assert all(process.poll() is None for process in self._processes), f"{self.name} failed to boot"
             return True

@@ -8,34 +8,7 @@ from host_cluster import Cluster, install, shell_job
 from host_image import NFS
 from image_builder import busybox_image
 from machine import Machine, wait
-
-PEOPLE = {"alice": ("baseline", "2001:100"), "bob": ("restricted", "1234567:1234567")}
-
-FILE_SERVER = """
-mkdir -p /export/alice/project/bin /export/bob/project/bin /export/lab
-printf '#!/bin/sh\\necho own program\\n' | tee /export/{alice,bob}/project/bin/{date,../train}
-chown -R 2001:100 /export/alice; chown -R 1234567:1234567 /export/bob; chgrp 70000 /export/lab
-chmod -R 700 /export/alice /export/bob; chmod 770 /export/lab
-echo '/export 192.0.2.0/24(rw,root_squash,no_subtree_check)' >/etc/exports
-printf '[nfsd]\\ngrace-time=10\\nlease-time=10\\n' >/etc/nfs.conf
-systemctl start nfs-server"""
-
-WORKER = """
-cd /var/lib/extrausers
-printf '%s\\n' alice:x:2001:100::/home/alice:/bin/sh bob:x:1234567:1234567::/home/bob:/bin/sh >passwd
-printf '%s\\n' lab:x:70000:alice,bob bob:x:1234567: >group
-sed -i -E 's/^(passwd|group):.*/\\1: files extrausers/' /etc/nsswitch.conf
-echo '/home /etc/auto.home' >/etc/auto.master
-echo '* -fstype=nfs4 SERVER:/export/&' >/etc/auto.home
-systemctl enable --now autofs
-mkfs.ext4 -q /root/disk 16M; mkdir /srv/disk; mount -o loop /root/disk /srv/disk
-cat >/etc/drover.d/volumes.hcl <<END
-client {
-  cpu_total_compute = 10000
-  host_volume "home" { path = "/home" }
-  host_volume "disk" { path = "/srv/disk" }
-}
-END"""
+from network_homes import FILE_SERVER, PEOPLE, WORKER, add_team
 
 
 class NetworkHomes(unittest.TestCase):
@@ -49,19 +22,7 @@ class NetworkHomes(unittest.TestCase):
         image.write_bytes(busybox_image().archive("shell:1"))
         self.worker.copy(image.parent, "/root", image.name)
         self.worker.run("drover image import shell.image")
-        self.tokens = {person: self.add_team(person) for person in PEOPLE}
-
-    def add_team(self, person: str) -> str:
-        level, ids = PEOPLE[person]
-        self.cluster.cli("namespace", "apply", "-", stdin=f"""
-            name      = "{person}"
-            isolation = "{level}"
-            runs {{
-              volume "home" {{ path = "/home" }}
-              users = {{ {person} = "{ids}" }}
-            }}""")
-        self.cluster.cli("acl", "policy", "apply", person, "-", stdin=f'namespace "{person}" {{ policy = "write" }}')
-        return self.cluster.cli("acl", "token", "create", "-name", person, "-policy", person, "-t", "{{.SecretID}}")
+        self.tokens = {person: add_team(self.cluster, person) for person in PEOPLE}
 
     def submit(self, person: str, arguments: str) -> str:
         """Runs `drover submit` in the person's project."""
@@ -69,7 +30,7 @@ class NetworkHomes(unittest.TestCase):
         return self.worker.run(f"""
             install -d -o {uid} /tmp/{person}; cp -r ~/.config /tmp/{person}; chown -R {uid} /tmp/{person}
             setpriv --reuid={uid} --regid={gid} --clear-groups env -C /home/{person}/project HOME=/tmp/{person} \
-                DROVER_TOKEN={self.tokens[person].strip()} DROVER_NAMESPACE={person} \
+                DROVER_TOKEN={self.tokens[person]} DROVER_NAMESPACE={person} \
                 drover submit -memory 64 {arguments}""")
 
     def statuses(self, person: str, job: str) -> list[str]:

@@ -35,10 +35,11 @@ std::vector<std::string> automounts_to_test(const VolumeState& state) {
 }  // namespace
 
 VolumeMonitor::VolumeMonitor(boost::asio::io_context& io, Prober& prober, std::string state_dir,
-                             const model::Node& node, std::function<void()> changed)
+                             std::string node_id, const agentconfig::Client& client,
+                             std::function<void()> changed)
     : prober_(prober),
       state_dir_(std::move(state_dir)),
-      node_id_(node.id()),
+      node_id_(std::move(node_id)),
       changed_(std::move(changed)),
       timer_(io) {
     if (auto stored = load_volume_states(state_dir_))
@@ -46,22 +47,9 @@ VolumeMonitor::VolumeMonitor(boost::asio::io_context& io, Prober& prober, std::s
     else
         log::error(kVolumeLog, "cannot read the volumes' expected file systems; accepting the current ones",
                    {{"error", stored.error().message()}});
-    set_static(node);
+    unsaved_ = configure_static_volumes(states_, client);
     for (auto& [key, state] : states_)
         if (state.is_static) state.fault = kNotProbedYet;
-}
-
-void VolumeMonitor::set_static(const model::Node& node) {
-    const std::lock_guard lock(mutex_);
-    unsaved_ |= std::erase_if(states_, [&](const auto& entry) {
-                    return entry.second.is_static && !node.host_volumes().contains(entry.first);
-                }) > 0;
-    for (const auto& [name, volume] : node.host_volumes()) {
-        auto& state = states_[name];
-        if (!is_same_path(state.path, volume.path())) state = {};
-        state.path = volume.path();
-        state.is_static = true;
-    }
 }
 
 void VolumeMonitor::start() {

@@ -15,11 +15,10 @@ class VolumeMonitor {
  public:
     // The node's static volumes are unavailable until their first probe. `changed` is called without a lock
     // when apply() has something new.
-    VolumeMonitor(boost::asio::io_context& io, Prober& prober, std::string state_dir, const model::Node& node,
-                  std::function<void()> changed);
+    VolumeMonitor(boost::asio::io_context& io, Prober& prober, std::string state_dir, std::string node_id,
+                  const agentconfig::Client& client, std::function<void()> changed);
 
     void start();
-    void set_static(const model::Node& node);
     void apply(model::Node& node) const;
 
     // Returns why the volume was unavailable at its last probe, or "".

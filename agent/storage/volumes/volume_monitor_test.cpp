@@ -11,6 +11,7 @@
 #include "base/files.h"
 #include "model/node_conditions.h"
 #include "model/volumes.h"
+#include "proto/agent/config.pb.h"
 #include "proto/model/node.pb.h"
 
 namespace drover::agent {
@@ -21,7 +22,8 @@ class MonitoredVolumes : public testing::Test {
     void SetUp() override {
         ASSERT_NE(::mkdtemp(dir_.data()), nullptr);
         ASSERT_TRUE(write_file(dir_ + "/probe", "#!/bin/sh\nexec cat $2\n", 0700));
-        (*node_.mutable_host_volumes())["data"].set_path(dir_ + "/data");
+        client_.add_host_volume()->set_name("data");
+        data().set_path(dir_ + "/data");
         restart();
     }
     void TearDown() override {
@@ -31,8 +33,9 @@ class MonitoredVolumes : public testing::Test {
 
     void restart(int64_t timeout_ns = kMinute) {
         prober_ = std::make_unique<Prober>(timeout_ns, dir_ + "/probe");
-        monitor_ = std::make_unique<VolumeMonitor>(io_, *prober_, dir_, node_, [] {});
+        monitor_ = std::make_unique<VolumeMonitor>(io_, *prober_, dir_, "node", client_, [] {});
     }
+    agentconfig::HostVolume& data() { return *client_.mutable_host_volume(0); }
     void mount(const std::string& file_system) const {  // "" makes the probe fail
         ASSERT_TRUE(
             write_file(dir_ + "/data", fmt::format(R"({{"file_system": "{}", "errno": 5}})", file_system)));
@@ -57,6 +60,7 @@ class MonitoredVolumes : public testing::Test {
 
     std::string dir_ = "/tmp/drover-volumes-XXXXXX";
     boost::asio::io_context io_;
+    agentconfig::Client client_;
     model::Node node_;
     std::unique_ptr<Prober> prober_;
     std::unique_ptr<VolumeMonitor> monitor_;
@@ -65,7 +69,7 @@ class MonitoredVolumes : public testing::Test {
 TEST_F(MonitoredVolumes, KeepTheirFileSystemIfTheirPathIsSpelledDifferently) {
     mount("disk");
     ASSERT_TRUE(check("data").get());
-    (*node_.mutable_host_volumes())["data"].set_path(dir_ + "//data/");
+    data().set_path(dir_ + "//data/");
     restart();
     EXPECT_EQ(monitor_->states().at("data").file_system, "disk");
 }
@@ -115,6 +119,23 @@ TEST_F(MonitoredVolumes, TakeANewFileSystemWithAWarningUntilTheyArePinned) {
     monitor_->save();
     mount("xfs 3 at /v");
     restart();
+    EXPECT_FALSE(check("data").get());
+}
+
+TEST_F(MonitoredVolumes, TakeANewFileSystemAsTheirSettingSays) {
+    mount("ext4 1 at /v");
+    ASSERT_TRUE(check("data").get());
+    mount("ext4 2 at /v");
+    data().set_accept_new_file_system(false);
+    restart();
+    EXPECT_FALSE(check("data").get());
+
+    monitor_->pin("data");
+    monitor_->save();
+    data().set_accept_new_file_system(true);
+    restart();
+    EXPECT_TRUE(check("data").get());
+    mount("the root file system");
     EXPECT_FALSE(check("data").get());
 }
 

@@ -9,6 +9,7 @@
 #include "base/files.h"
 #include "base/json.h"
 #include "base/strings.h"
+#include "proto/agent/config.pb.h"
 
 namespace drover::agent {
 namespace {
@@ -34,7 +35,7 @@ bool is_in_same_place(std::string_view one, std::string_view other) {
 
 bool allows_file_system(const VolumeState& state, const std::string& found) {
     return state.file_system.empty() || state.file_system == found ||
-           (state.is_static && state.pin == VolumePin::Unpinned &&
+           (state.is_static && state.accept_new_file_system.value_or(state.pin == VolumePin::Unpinned) &&
             is_in_same_place(state.file_system, found));
 }
 
@@ -48,6 +49,22 @@ bool store_automounts(VolumeState& state, std::vector<std::string> paths) {
 }
 
 }  // namespace
+
+bool configure_static_volumes(VolumeStates& states, const agentconfig::Client& client) {
+    const auto removed = std::erase_if(states, [&](const auto& entry) {
+        return entry.second.is_static &&
+               std::ranges::count(client.host_volume(), entry.first, &agentconfig::HostVolume::name) == 0;
+    });
+    for (const auto& volume : client.host_volume()) {
+        auto& state = states[volume.name()];
+        if (!is_same_path(state.path, volume.path())) state = {};
+        state.path = volume.path();
+        state.is_static = true;
+        if (volume.has_accept_new_file_system())
+            state.accept_new_file_system = volume.accept_new_file_system();
+    }
+    return removed > 0;
+}
 
 std::string judge_volume(const std::string& key, const VolumeState& state, const Result<ProbedVolume>& probed,
                          const std::string& node) {

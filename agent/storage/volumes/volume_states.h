@@ -23,8 +23,12 @@ struct VolumeState {
     int64_t replaced_at_ns = 0;  // Unix time at which a new file system was found; 0 once that is no news
     std::vector<std::string> automounts = {};  // a few paths that autofs has mounted
     bool tests_automounts = false;  // a start failed, so probes try them until one mounts; not stored
+    std::optional<bool> accept_new_file_system = {};  // from the configuration; overrides `pin`
 };
 using VolumeStates = std::map<std::string, VolumeState>;
+
+// Makes the static volumes those of the configuration. Returns true if it removed one.
+bool configure_static_volumes(VolumeStates& states, const agentconfig::Client& client);
 
 // Returns why the volume is unavailable, or "". `node` is its node's ID, for the advice.
 std::string judge_volume(const std::string& key, const VolumeState& state, const Result<ProbedVolume>& probed,

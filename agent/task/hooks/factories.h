@@ -54,6 +54,7 @@ std::shared_ptr<LifecycleHook> make_artifacts_hook(TaskControl& control, Artifac
 std::shared_ptr<LifecycleHook> make_templates_hook(TaskControl& control, const TaskSources& sources,
                                                    const std::string& boot_id);
 std::shared_ptr<LifecycleHook> make_device_health_hook(TaskControl& control, const DeviceFault& device_fault);
+std::shared_ptr<LifecycleHook> make_gang_port_hook(TaskControl& control);
 std::shared_ptr<LifecycleHook> make_services_hook(TaskControl& task, NodeServices& services,
                                                   const std::shared_ptr<Tokens>& tokens);
 

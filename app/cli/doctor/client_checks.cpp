@@ -74,6 +74,7 @@ void check_volumes(const Host& host, Report& report) {
     auto client = host.config.client();
     agent::complete_directories(client, host.config.data_dir());
     auto states = agent::load_volume_states(client.state_dir()).value_or(agent::VolumeStates());
+    agent::configure_static_volumes(states, client);
     for (const auto& [id, state] : states) {
         if (state.is_static) continue;
         auto& dynamic = *client.add_host_volume();
@@ -84,8 +85,7 @@ void check_volumes(const Host& host, Report& report) {
     const auto node_id = read_file(client.state_dir() + "/client-id").value_or("NODE");
     for (const auto& volume : client.host_volume()) {
         const auto& found = probed.at(volume.path());
-        auto& state = states[volume.name()];
-        if (!agent::is_same_path(state.path, volume.path())) state = {volume.path(), true};
+        const auto& state = states.at(volume.name());
         if (!found && host.lacks_permission(found.error()))
             report.needs_root("volumes", found.error().message());
         else if (const auto fault = agent::judge_volume(volume.name(), state, found, node_id); !fault.empty())

@@ -9,6 +9,7 @@
 #include "cli/job/first_failure.h"
 #include "cli/submit/run_gpus.h"
 #include "model/interruption_text.h"
+#include "model/node_faults.h"
 #include "model/status.h"
 
 namespace drover::cli {
@@ -123,15 +124,20 @@ bool RunWatcher::requeues(const std::string& group) {
     return found != nullptr && !job_->stop() && model::allows_requeue(*found);
 }
 
+void RunWatcher::report_event(const model::AllocationListStub& alloc, const model::TaskEvent& event) {
+    std::string note;
+    if (event.type() == "Out of Memory")
+        note = fmt::format("A process of {} was killed for lack of memory", subject_of(alloc));
+    else if (event.type() == model::kLeaderUnreachableEvent)
+        note = fmt::format("Warning from {}: {}", subject_of(alloc), event.display_message());
+    if (!note.empty() && reported_events_.emplace(alloc.id(), event.time()).second) print_run_note(io_, note);
+}
+
 void RunWatcher::report_repeats() {
     if (service_) return;
     for (const auto& alloc : allocations_) {
         for (const auto& [task, state] : alloc.task_states())
-            for (const auto& event : state.events())
-                if (event.type() == "Out of Memory" &&
-                    reported_kills_.emplace(alloc.id(), event.time()).second)
-                    print_run_note(
-                        io_, fmt::format("A process of {} was killed for lack of memory", subject_of(alloc)));
+            for (const auto& event : state.events()) report_event(alloc, event);
         if (reported_allocs_.contains(alloc.id())) continue;
         std::string note;
         if (const auto reason = model::describe_interruption(alloc); !reason.empty()) {

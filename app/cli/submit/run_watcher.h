@@ -34,6 +34,7 @@ class RunWatcher {
     // Reports why the run waits, if that has changed.
     void report_wait();
     // Reports each attempt that has ended and will be repeated, and each memory kill, once.
+    void report_event(const model::AllocationListStub& alloc, const model::TaskEvent& event);
     void report_repeats();
 
     bool is_service() const { return service_; }
@@ -73,7 +74,7 @@ class RunWatcher {
     bool announces_gpus_ = false;
     std::set<std::string> announced_nodes_, announced_warnings_;
     std::set<std::string> reported_allocs_;
-    std::set<std::pair<std::string, int64_t>> reported_kills_;  // an allocation and the time of its event
+    std::set<std::pair<std::string, int64_t>> reported_events_;  // an allocation and the time of its event
     std::optional<model::Job> job_;                             // read at the first interruption
 };
 

@@ -84,6 +84,7 @@ void CandidateNodes::add_ineligible(const State& state) {
         const auto& entry = *std::ranges::lower_bound(cache_->entries, id, {}, &NodeCache::Entry::id);
         all_.push_back(
             {node, entry.available, entry.allocs_max, 0, entry.hardware.get(), &state.usage_of(id)});
+        all_.back().conditions = entry.conditions.get();
     }
     std::inplace_merge(by_id_.begin(), by_id_.begin() + std::ssize(eligible_), by_id_.end());
 }

@@ -89,8 +89,8 @@ NodeFit check_fit(const GroupView& group, const CandidateNode& node, const NodeU
     if (breaks_distinct_hosts(group, node)) return {{Kind::Filtered, model::kDistinctHostsLabel}};
     if (!group.properties.empty())
         if (auto misfit = check_properties(group, *node.node)) return {std::move(misfit)};
-    // An update keeps its ports, even if the node has lost their address.
-    if (const auto* port = updated ? nullptr : colliding_port(group, node, usage))
+    const bool may_have_lost_address = updated && node.conditions;  // the update keeps its ports there
+    if (const auto* port = may_have_lost_address ? nullptr : colliding_port(group, node, usage))
         return {{Kind::Ports, port_collision_label(*port)}};
 
     NodeFit out;

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from disks_test import Disk
 from drover import Agent, event_types, job, task, wait_for
-from network import Network
+from network import Network, partitioned
 from servers import Server, health
 
 NO_RETRY = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "Requeue": False,
@@ -29,7 +29,7 @@ class NodeConditions(unittest.TestCase):
         with contextlib.ExitStack() as stack:
             server = stack.push(Server("a")).start(ready=False)
             worker = stack.push(Agent(server=False, servers=[server.rpc_address]))
-            disk = Disk(worker)
+            disk = Disk(worker, 1024)
             worker.start()
             ends, starts, beats = (Path(worker.dir, name) for name in ("ends", "starts", "beats"))
             wait = f"until [ -e {ends} ]; do sleep 0.1; done"
@@ -83,6 +83,19 @@ class NodeConditions(unittest.TestCase):
             wait_for("the condition", lambda: "address-gone" in problems(server), 60)
             wait_for("the new address", lambda: addresses() == ["10.99.0.9"], 180)
             wait_for("the end of the condition", lambda: "address-gone" not in problems(server))
+
+    def test_a_multi_node_run_names_a_closed_port(self) -> None:
+        hosts = Network(3).hosts
+        with contextlib.ExitStack() as stack:
+            server = stack.push(Server("a", host=hosts[0])).start(ready=False)
+            for host in hosts[1:]:
+                stack.enter_context(Agent(server=False, servers=[server.rpc_address], host=host))
+
+            def submit() -> str:
+                return str(server.cli("submit", "-nodes=2", "--", "sleep", "20", timeout=120).stderr)
+            self.assertNotIn("Cannot connect", submit())
+            stack.enter_context(partitioned({hosts[0], hosts[1]}, {hosts[0], hosts[2]}))
+            self.assertRegex(submit(), r"rank 1: Cannot connect to rank 0 at 10\.99\.0\.[23]:\d+: no response")
 
 
 if __name__ == "__main__":

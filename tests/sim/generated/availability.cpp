@@ -169,11 +169,11 @@ bool serves_on_gpu(const AllocRecord& record, const std::string& gpu) {
            });
 }
 
-bool serves_at_lost_address(const model::Node* node, const AllocRecord& record) {
-    if (!node || !node->attributes().contains(model::kEvacuatedAddresses)) return false;
-    const auto lost = split(node->attributes().at(model::kEvacuatedAddresses), ',');
-    return !model::runs_to_completion(record.job->type()) &&
-           std::ranges::any_of(record.alloc->allocated_resources().shared().ports(), [&](const auto& port) {
+bool serves_at_lost_address(const model::Node& node, const model::Job& job, const model::Allocation& alloc) {
+    if (!node.attributes().contains(model::kEvacuatedAddresses)) return false;
+    const auto lost = split(node.attributes().at(model::kEvacuatedAddresses), ',');
+    return !model::runs_to_completion(job.type()) &&
+           std::ranges::any_of(alloc.allocated_resources().shared().ports(), [&](const auto& port) {
                return std::ranges::count(lost, port.host_ip()) > 0;
            });
 }
@@ -216,7 +216,8 @@ void check_availability(Ledger& ledger, const State& state, const AllocRecord* b
         check_voluntary_stop(ledger, *job, attempt, node->drain_strategy().started_at(),
                              drain_decided_at(state, *before, after));
     else if (after.alloc->desired_transition().migrate() && !attempt.stopped_by_hand &&
-             (is_on_evacuated_gpu(state, after) || serves_at_lost_address(node.get(), after)) &&
+             (is_on_evacuated_gpu(state, after) ||
+              (node && serves_at_lost_address(*node, *after.job, *after.alloc))) &&
              node_ready(*node) && job->job_modify_index() < after.brief.modify_index)
         check_voluntary_stop(ledger, *job, attempt, node->status_updated_at() * kSecond,
                              drain_decided_at(state, *before, after));

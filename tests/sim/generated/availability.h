@@ -19,6 +19,6 @@ bool serves_on_gpu(const AllocRecord& record, const std::string& gpu);
 // Returns true for a service allocation whose GPU its node asks it to leave.
 bool is_on_evacuated_gpu(const State& state, const AllocRecord& record);
 // Returns true for a service or system job with a port at an address that `node` asks them to leave.
-bool serves_at_lost_address(const model::Node* node, const AllocRecord& record);
+bool serves_at_lost_address(const model::Node& node, const model::Job& job, const model::Allocation& alloc);
 
 }  // namespace drover::server::sim::generated

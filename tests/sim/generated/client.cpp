@@ -44,6 +44,7 @@ void Client::start_process(Attempt& attempt, const std::string& task, const std:
 
 void Client::signal_process(Attempt& attempt, Process& process, int64_t kill_timeout) {
     if (!process.running) return;
+    attempt.stop_allowed |= serves_at_lost_address(node_, attempt.alloc->job(), *attempt.alloc);
     ledger.signal(attempt, process);
     exit_process(attempt, process, kill_timeout, 137);
     exit_process(attempt, process, task_setting(attempt, process, "STOPS_IN") * kSecond,

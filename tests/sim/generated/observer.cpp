@@ -126,8 +126,7 @@ void Observer::observe_allocs(const State& state) {
         const auto node = state.node(alloc.node_id());
         const bool drained = alloc.desired_transition().migrate() || (node && node->has_drain_strategy());
         attempt.stop_allowed |= (drained && !before) || alloc.desired_status() == model::kAllocDesiredEvict;
-        attempt.stop_allowed |=
-            is_on_evacuated_gpu(state, *record) || serves_at_lost_address(node.get(), *record);
+        attempt.stop_allowed |= is_on_evacuated_gpu(state, *record);
         for (const auto& client : cluster_.clients)  // the servers may place work before they learn of it
             attempt.stop_allowed |= client.node().id() == alloc.node_id() &&
                                     client.node().attributes().contains(model::kEvacuatedDevices) &&
