@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A complete driver whose tasks run in containers, as those of the exec driver do. It enforces every
-// isolation level, and needs runc on the node. Link Drover::Container.
+// isolation level, and needs runc or crun on the node. Link Drover::Container.
 #pragma once
 #include <functional>
 #include <optional>
