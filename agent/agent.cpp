@@ -41,9 +41,9 @@ Status ClientAgent::Impl::start() {
     node->set_secret_id(identity_.secret_id);
     metadata_->set_static(*node);
     metadata_->apply(*node);
-    volume_monitor_ = std::make_unique<VolumeMonitor>(io_, prober_, client_.state_dir(), node->id(), client_, [this] {
-        change_node([this](model::Node& own) { volume_monitor_->apply(own); });
-    });
+    volume_monitor_ = std::make_unique<VolumeMonitor>(
+        io_, prober_, client_.state_dir(), node->id(), client_,
+        [this] { change_node([this](model::Node& own) { volume_monitor_->apply(own); }); });
     volume_monitor_->apply(*node);
     node_ = std::move(node);
     start_threads();

@@ -22,7 +22,10 @@ constexpr int kConnectAttempts = 3;  // rank 0 may not have published its port y
 class GangPortHook final : public LifecycleHook, public std::enable_shared_from_this<GangPortHook> {
  public:
     GangPortHook(TaskControl& control, tcp::endpoint leader)
-        : control_(control), leader_(std::move(leader)), socket_(control.strand()), timer_(control.strand()) {}
+        : control_(control),
+          leader_(std::move(leader)),
+          socket_(control.strand()),
+          timer_(control.strand()) {}
 
     void running() override { connect(1); }
     void exited() override { finish(); }
@@ -33,8 +36,8 @@ class GangPortHook final : public LifecycleHook, public std::enable_shared_from_
     bool open_socket() {
         boost::system::error_code error;
         socket_ = tcp::socket(control_.strand());
-        error = socket_.open(leader_.protocol(), error);
-        if (!error) error = socket_.set_option(tcp::socket::linger(true, 0), error);
+        socket_.open(leader_.protocol(), error);
+        if (!error) socket_.set_option(tcp::socket::linger(true, 0), error);
         const int seconds = 1;
         return !error && ::setsockopt(socket_.native_handle(), IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds,
                                       sizeof seconds) == 0;
@@ -93,7 +96,8 @@ std::shared_ptr<LifecycleHook> make_gang_port_hook(TaskControl& control) {
     // `drover submit` names the port that all members use. A job file's ports may be for anything.
     const auto port = leader.ports().size() == 1 ? leader.ports().begin() : leader.ports().find("rendezvous");
     if (port == leader.ports().end()) return nullptr;
-    return std::make_shared<GangPortHook>(control, tcp::endpoint(address, static_cast<uint16_t>(port->second)));
+    return std::make_shared<GangPortHook>(control,
+                                          tcp::endpoint(address, static_cast<uint16_t>(port->second)));
 }
 
 }  // namespace drover::agent
