@@ -50,5 +50,22 @@ TEST_F(RefresherTest, OnlyANodeWithoutRemoteServersOffersLoopback) {
     EXPECT_EQ(node.node_resources().networks().rbegin()->mode(), "bridge");
 }
 
+TEST_F(RefresherTest, AnOutageDoesNotMovePortsToLoopback) {
+    const std::string address = "unique.network.ip-address";
+    config.mutable_client()->add_servers("127.0.0.1:4647");
+    (*node.mutable_attributes())[address] = "192.0.2.7";
+    config.mutable_server()->set_enabled(true);
+    Refresher(config, root).refresh(node);
+    EXPECT_EQ(node.attributes().at(address), "192.0.2.7");
+
+    config.mutable_server()->set_enabled(false);
+    Refresher refresher(config, root);
+    refresher.refresh(node);
+    refresher.refresh(node);
+    EXPECT_FALSE(node.attributes().contains(address));
+    ASSERT_EQ(model::conditions_of(node).size(), 1U);
+    EXPECT_EQ(model::conditions_of(node)[0].kind, model::ConditionKind::NoAddress);
+}
+
 }  // namespace
 }  // namespace drover::fingerprint
