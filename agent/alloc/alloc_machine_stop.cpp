@@ -16,7 +16,7 @@ constexpr int64_t kNodeWaitMaxNs = 5 * kMinute;
 }  // namespace
 
 Wanted AllocMachine::wanted() const {
-    if (destroyed_ || skips_poststop_) return Wanted::Abandon;
+    if (destroyed_ || skips_poststop_ || spec_.reported) return Wanted::Abandon;
     return stopping() ? Wanted::Stop : Wanted::Run;
 }
 
@@ -62,7 +62,7 @@ void AllocMachine::forbid_starts() {
     if (spec_.stop || destroyed_) request_stop(spec_.timed_out ? model::END_TIMED_OUT : model::END_STOPPED);
     if (!stopping() || stop_step_ != StopStep::None) return;
     stop_step_ = StopStep::Waiting;
-    skips_poststop_ = !has_run() || spec_.reported;
+    skips_poststop_ = !has_run();
     for (const auto& task : tasks_) {
         if (task.dead || task.role == TaskRole::Poststop) continue;
         if (record_.stop_cause() == model::END_DISCONNECTED)
