@@ -50,6 +50,9 @@ inline bool task_unknown(const Error& error) {
            error.message().find("task not found for given id") != std::string::npos;
 }
 
+// The detail of a start's error if the driver turns out to be unhealthy or undetected.
+struct UnhealthyDriver {};
+
 // What the driver's fingerprint said last; what a node's Drivers map shows.
 struct DriverStatus {
     std::string name;

@@ -80,15 +80,15 @@ DriverClient::~DriverClient() = default;
 // ---- for the supervisor ----
 
 void DriverClient::attach(std::shared_ptr<PluginRpc> rpc, ConfigSchema schema, sdk::Capabilities capabilities,
-                          std::string build) {
+                          std::string build, std::function<void()> refresh) {
     std::vector<std::shared_ptr<Waiter>> waiters;
     std::vector<std::shared_ptr<Subscriber>> subscribers;
     InstancePtr instance;
     {
         std::lock_guard lock(mutex_);
         gone_.reset();
-        instance = std::make_shared<const Instance>(
-            Instance{std::move(rpc), std::move(schema), std::move(capabilities), ++generations_});
+        instance = std::make_shared<const Instance>(Instance{
+            std::move(rpc), std::move(schema), std::move(capabilities), ++generations_, std::move(refresh)});
         live_ = last_ = instance;
         tasks_.clear();
         recoveries_->begin(instance->generation);
@@ -166,6 +166,8 @@ void DriverClient::set_fingerprint(const sdk::Fingerprint& fingerprint) {
             status.attributes[model::isolation_attribute(name_)] =
                 isolation_name(sdk::enforceable_isolation(last_->capabilities));
     });
+    const std::lock_guard lock(mutex_);
+    for (const auto& timer : std::exchange(failed_starts_, {})) timer->cancel();
 }
 
 void DriverClient::set_unhealthy(const std::string& description) {
@@ -322,8 +324,32 @@ void DriverClient::start_task(sdk::TaskConfig config, Done<sdk::StartedTask> don
         if (Status admitted = self->admit_start(config); !admitted) return done(std::move(admitted).error());
         // already now: the start may take long, and can be stopped
         self->remember(*instance, config.id, workload_of(config));
-        (*instance)->rpc->start_task(config, done);
+        (*instance)->rpc->start_task(config,
+                                     [self, instance = *instance, done](Result<sdk::StartedTask> task) {
+                                         if (task || plugin_lost(task.error())) return done(std::move(task));
+                                         self->report_failed_start(*instance, std::move(task).error(), done);
+                                     });
     });
+}
+
+// A driver's errors do not tell a broken node from a bad job, but its fingerprint does. Until the next
+// periodic one, a broken node would fail a whole queue.
+void DriverClient::report_failed_start(const Instance& instance, Error error, Done<sdk::StartedTask> done) {
+    std::unique_lock lock(mutex_);
+    const bool asks = status_.healthy && failed_starts_.empty();
+    const auto timer = std::make_shared<boost::asio::steady_timer>(
+        io_, std::chrono::nanoseconds(status_.healthy ? limits_.fresh_fingerprint_ns : 0));
+    failed_starts_.push_back(timer);
+    timer->async_wait([self = shared_from_this(), timer, error = std::move(error),
+                       done = std::move(done)](const boost::system::error_code&) mutable {
+        std::unique_lock relock(self->mutex_);
+        std::erase(self->failed_starts_, timer);
+        const bool is_unhealthy = !self->status_.healthy && self->status_.updated_at != 0;
+        relock.unlock();
+        done(is_unhealthy ? std::move(error).with_detail(UnhealthyDriver{}) : std::move(error));
+    });
+    lock.unlock();
+    if (asks) instance.refresh();
 }
 
 void DriverClient::prefetch_task(sdk::TaskConfig config, Done<void> done) {

@@ -5,6 +5,7 @@
 //
 // Threads: any. A mutex guards the few fields; no callback is made while it is held.
 #pragma once
+#include <boost/asio/steady_timer.hpp>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -28,9 +29,10 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
     ~DriverClient() override;
 
     // --- for the supervisor
-    // A usable instance: calls that waited are sent, on_connected subscribers are told.
+    // A usable instance: calls that waited are sent, on_connected subscribers are told. `refresh` asks it for
+    // a new fingerprint.
     void attach(std::shared_ptr<PluginRpc> rpc, ConfigSchema schema, sdk::Capabilities capabilities,
-                std::string build);
+                std::string build, std::function<void()> refresh);
     // The instance behind this connection is gone (another one may be attached already). Status and schema
     // stay as they are.
     void detach(const PluginRpc& rpc);
@@ -83,6 +85,7 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
         ConfigSchema schema;
         sdk::Capabilities capabilities;
         uint64_t generation;
+        std::function<void()> refresh;
     };
     using InstancePtr = std::shared_ptr<const Instance>;
     struct Waiter;
@@ -106,6 +109,7 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
     template <class T>
     void fail(const Done<T>& done, Error error);
     void update(const std::function<void(DriverStatus&)>& change);
+    void report_failed_start(const Instance& instance, Error error, Done<sdk::StartedTask> done);
 
     const std::string name_;
     const HostLimits limits_;
@@ -124,6 +128,7 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
     std::optional<Error> gone_;
     std::vector<std::shared_ptr<Waiter>> waiters_;
     std::vector<std::shared_ptr<Subscriber>> subscribers_;
+    std::vector<std::shared_ptr<boost::asio::steady_timer>> failed_starts_;  // each waits for a fingerprint
 };
 
 }  // namespace drover::agent

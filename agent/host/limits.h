@@ -30,6 +30,7 @@ struct HostLimits {
     int64_t fingerprint_retry_min_ns =
         1 * kSecond;  // a fingerprint stream that ends is opened again after this, doubling
     int64_t fingerprint_retry_max_ns = 2 * kMinute;
+    int64_t fresh_fingerprint_ns = 5 * kSecond;  // how long the error of a start waits for a new fingerprint
     // A device plugin that found none is launched again: soon while devices are expected, and otherwise
     // seldom.
     int64_t missing_devices_retry_ns = 2 * kSecond;  // grows with the time without them, up to the next

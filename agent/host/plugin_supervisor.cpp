@@ -117,6 +117,13 @@ void PluginSupervisor::open_fingerprint() {
                                      }));
 }
 
+// A new stream begins with the current fingerprint.
+void PluginSupervisor::refresh_fingerprint() {
+    if (!fingerprint_) return;  // the connection is being closed
+    fingerprint_timer_.cancel();
+    open_fingerprint();
+}
+
 void PluginSupervisor::open_task_events() {
     task_events_ =
         rpc_->task_events(bound([this](const sdk::TaskEvent& event) {

@@ -150,6 +150,7 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     // --- plugin_supervisor.cpp: from a configured plugin to its end
     void healthy();
     void open_fingerprint();
+    void refresh_fingerprint();
     void open_task_events();
     void schedule_health_check();
     void check_health();

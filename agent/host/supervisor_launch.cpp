@@ -415,7 +415,8 @@ void PluginSupervisor::driver_ready(ConfigSchema schema, sdk::Capabilities capab
     open_fingerprint();
     open_task_events();
     healthy();
-    client_->attach(rpc_, std::move(schema), std::move(capabilities), record_.file_id);
+    client_->attach(rpc_, std::move(schema), std::move(capabilities), record_.file_id,
+                    bound([this] { refresh_fingerprint(); }));
 }
 
 void PluginSupervisor::give_way(const PluginStatus& rival) {

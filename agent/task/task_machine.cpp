@@ -150,10 +150,11 @@ void TaskMachine::on(const task_event::Started& started) {
 void TaskMachine::on(const task_event::StartFailed& failed) {
     if (record_.phase() != client::STARTING) return;
     const bool cancelled = stop_is_final();
-    // A driver's own errors do not tell a broken node from a missing image, so they count as the job's.
+    // A driver's own errors do not tell a broken node from a missing image, so a healthy driver's
+    // count as the job's.
     auto event = events::driver_failure(tick_.now_ns, failed.error);
     if (failed.interrupts) event = events::as_interruption(event);
-    if (!cancelled) show(failed.asked ? event : events::as_node_fault(event));
+    if (!cancelled) show(failed.asked && !failed.driver_unhealthy ? event : events::as_node_fault(event));
     record_.set_start_failed(true);
     record_.set_unrecoverable(failed.retry == Retry::No);
     if (failed.asked) return end_instance();  // a failed start may have left something behind

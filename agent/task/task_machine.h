@@ -99,6 +99,7 @@ struct StartFailed {
     Retry retry = Retry::No;
     bool asked = true;  // false: the driver never heard of the start, so there is nothing to destroy
     bool interrupts = false;  // the node is broken, so a batch task counts as interrupted
+    bool driver_unhealthy = false;
 };
 struct StartUnknown {};  // the driver died during StartTask
 struct Recovered {

@@ -230,6 +230,7 @@ void TaskStarter::start_answered(const std::string& task_id, const Result<sdk::S
 void TaskStarter::start_failed(const Error& error) {
     const bool down = plugin_down(error);
     task_event::StartFailed failed{error.message(), down ? Retry::Yes : error.retry(), !down};
+    failed.driver_unhealthy = error.detail<UnhealthyDriver>() != nullptr;
     // The shim's words, in every release of the SDK.
     if (failed.error.find(" exited with code ") == std::string::npos) return task_.input(failed);
     auto report =

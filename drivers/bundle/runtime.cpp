@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/bundle/runtime.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include "base/disk_space.h"
+#include "base/fd.h"
 #include "base/files.h"
 #include "base/json.h"
 #include "base/log.h"
@@ -88,6 +90,13 @@ Result<std::string> find_exec_command(const std::string& command, const std::str
             found || found.error().code() != Code::NotFound)
             return found;
     return find_command(command, "/local", cwd, path, view);
+}
+
+// access(2) does not notice a file system that has aborted.
+bool can_create_file(const std::string& dir) {
+    // trusted path: driver state
+    const UniqueFd file(::open(dir.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600));
+    return file || errno == EOPNOTSUPP;
 }
 
 }  // namespace
@@ -211,9 +220,9 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
     sdk::ExecProgram program;
     program.command = runtime_path;
     program.network_namespace = fmt::format("/proc/{}/ns/net", task.pid());
-    // On a full disk, a shell in the task is the way to free space.
-    program.pid_file =
-        join_path(is_disk_nearly_full(dir) ? "/run" : dir, "drover-exec-" + short_id(new_uuid()));
+    // On a full or read-only disk, a shell in the task is the way to free space or to save results.
+    const bool lacks_room = is_disk_nearly_full(dir) || !can_create_file(dir);
+    program.pid_file = join_path(lacks_room ? "/run" : dir, "drover-exec-" + short_id(new_uuid()));
     program.args = {"--root", join_path(dir, "state"), "exec", "--pid-file", program.pid_file};
     if (has_launcher) program.args.push_back("--cwd=" + cwd);
     if (request.tty) program.args.push_back("--tty");

@@ -144,31 +144,6 @@ NodeConditions list_conditions(const NodeOrStub& node) {
     return out;
 }
 
-bool needs_what_is_withheld(const TaskGroup& group, const NodeCondition& condition) {
-    const auto has_default_port = [](const NetworkResource& network) {
-        const auto is_default = [](const Port& port) {
-            return port.host_network().empty() || port.host_network() == "default";
-        };
-        return std::ranges::any_of(network.reserved_ports(), is_default) ||
-               std::ranges::any_of(network.dynamic_ports(), is_default);
-    };
-    switch (condition.rule().withheld) {
-        case Withheld::Everything:
-            return true;
-        case Withheld::Ports:
-            return std::ranges::any_of(group.networks(), has_default_port) ||
-                   std::ranges::any_of(group.tasks(), [&](const Task& task) {
-                       return std::ranges::any_of(task.resources().networks(), has_default_port);
-                   });
-        case Withheld::BridgeNetworks:
-            return std::ranges::count(group.networks(), "bridge", &NetworkResource::mode) > 0;
-        case Withheld::User:
-            return std::ranges::count(group.tasks(), condition.subject, &Task::user) > 0;
-        default:
-            return false;
-    }
-}
-
 }  // namespace
 
 const ConditionRule& rule_of(ConditionKind kind) {
@@ -208,9 +183,41 @@ std::string describe(const NodeCondition& condition) {
     return text;
 }
 
+bool may_withhold(const TaskGroup& group, const NodeCondition& condition) {
+    const auto has_default_port = [](const NetworkResource& network) {
+        const auto is_default = [](const Port& port) {
+            return port.host_network().empty() || port.host_network() == "default";
+        };
+        return std::ranges::any_of(network.reserved_ports(), is_default) ||
+               std::ranges::any_of(network.dynamic_ports(), is_default);
+    };
+    switch (condition.rule().withheld) {
+        case Withheld::Everything:
+            return true;
+        case Withheld::Ports:
+            return std::ranges::any_of(group.networks(), has_default_port) ||
+                   std::ranges::any_of(group.tasks(), [&](const Task& task) {
+                       return std::ranges::any_of(task.resources().networks(), has_default_port);
+                   });
+        case Withheld::BridgeNetworks:
+            return std::ranges::count(group.networks(), "bridge", &NetworkResource::mode) > 0;
+        case Withheld::User:
+            return std::ranges::count(group.tasks(), condition.subject, &Task::user) > 0;
+        case Withheld::Volume:
+            return !group.volumes().empty();
+        case Withheld::Driver:
+            return std::ranges::count(group.tasks(), condition.subject, &Task::driver) > 0;
+        case Withheld::Devices:
+            return std::ranges::any_of(group.tasks(),
+                                       [](const Task& task) { return task.resources().devices_size() > 0; });
+        default:
+            return false;
+    }
+}
+
 const NodeCondition* find_withholding(const NodeConditions& conditions, const TaskGroup& group) {
     const auto found = std::ranges::find_if(conditions, [&](const NodeCondition& condition) {
-        return condition.rule().label && needs_what_is_withheld(group, condition);
+        return condition.rule().label && may_withhold(group, condition);
     });
     return found == conditions.end() ? nullptr : &*found;
 }

@@ -67,6 +67,9 @@ bool is_condition_attribute(std::string_view name, std::string_view value);
 // Returns a sentence with the condition's effect and its reason.
 std::string describe(const NodeCondition& condition);
 
+// Returns true if the group needs what the condition withholds. Any volume or device counts.
+bool may_withhold(const TaskGroup& group, const NodeCondition& condition);
+
 // Returns the first condition that keeps the group off the whole node, or null. Volumes, drivers and devices
 // are matched one by one, and an eviction may end disk pressure, so the scheduler handles those kinds itself.
 const NodeCondition* find_withholding(const NodeConditions& conditions, const TaskGroup& group);

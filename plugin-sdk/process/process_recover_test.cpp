@@ -3,6 +3,7 @@
 #include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 
 #include "plugin-sdk/process/process_fixture.h"
 
@@ -44,6 +45,21 @@ TEST_F(ProcessTaskTest, IsFoundAgainByTheNextPlugin) {
     task = host_->recover(spec.task_id);  // ended while nobody looked
     ASSERT_TRUE(task);
     EXPECT_EQ((*task)->status().exit_code, 5);
+}
+
+TEST_F(ProcessTaskTest, ReportsAnExitThatCannotBeWrittenAlsoToTheNextPlugin) {
+    const ProcessSpec spec = shell("trap 'exit 5' TERM; echo ready; while :; do sleep 0.01; done");
+    auto task = start(spec);
+    ASSERT_TRUE(task);
+    ASSERT_TRUE(eventually([&] { return output() == "ready\n"; }));
+    const rlimit no_writes{0, 0};
+    ASSERT_EQ(::prlimit(live_shim(task->dir()), RLIMIT_FSIZE, &no_writes, nullptr), 0);
+    ASSERT_TRUE(task->signal(SIGTERM));
+    EXPECT_EQ(end_of(task).exit_code, 5);
+    reopen();
+    task = host_->recover(spec.task_id).value();
+    EXPECT_EQ(task->status().exit_code, 5);
+    EXPECT_TRUE(task->destroy(false));
 }
 
 TEST_F(ProcessTaskTest, ArgumentsAndEnvironmentMayBeKeptElsewhere) {

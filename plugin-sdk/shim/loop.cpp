@@ -74,7 +74,7 @@ void handle(Shim& shim, Client& client, const FrameHeader& header, const char* p
         return refuse(shim, client, header.id, "unsupported frame version", EPROTO);
     if (header.bytes != request_bytes(header.type))
         return refuse(shim, client, header.id, "invalid frame size", EPROTO);
-    const bool settled = shim.ended() && shim.recorded && shim.tree_killed;
+    const bool settled = shim.ended() && shim.tree_killed;
     switch (header.type) {
         case FrameType::Status:
             return reply(client, FrameType::State, header.id, shim.record);
@@ -210,8 +210,11 @@ void settle(Shim& shim) {
         send_status(shim);
         shim.ended_ns = now;
     }
+    // On a broken disk, the shim still reports the exit, and stays to tell later plugins until it is
+    // forgotten.
+    const bool told = answer_waiting(shim);
     if (!shim.recorded) return;
-    if (answer_waiting(shim)) shim.durable = true;
+    shim.durable |= told;
     failpoint("answered");
     if (shim.durable || !due) return;
     shim.durable = ::fsync(shim.task_fd) == 0 || removed(shim);

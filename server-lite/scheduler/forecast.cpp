@@ -375,7 +375,8 @@ std::string awaited_change(const ScheduleInput& input, const model::Job& job, co
         const auto used = std::ranges::find_if(
             repaired.nodes, [&](const NodePtr& node) { return reserves_node(forecast, node->id()); });
         if (forecast.outcome() != outcome && forecast.outcome() != model::Forecast::NEVER_FITS)
-            return describe_outage(used != repaired.nodes.end() ? **used : *repaired.nodes[0], input.now);
+            return describe_outage(used != repaired.nodes.end() ? **used : *repaired.nodes[0], job,
+                                   input.now);
     }
     // The running members of a gang tie it to their nodes and their topology domain only for a while.
     const auto awaits_member = [&](const AllocPtr& record) {

@@ -136,7 +136,7 @@ void ForecastNodes::note_unavailable(model::Forecast& out) const {
         if (awaited && (out.expires_at() == 0 || back < out.expires_at())) out.set_expires_at(back);
         const bool idles = !is_away(candidate) && !candidate.full_now;
         if ((awaited && back == out.start()) || (idles && out.description().empty()))
-            out.set_description(describe_outage(*candidate.node, now_));
+            out.set_description(describe_outage(*candidate.node, job_, now_));
     }
 }
 

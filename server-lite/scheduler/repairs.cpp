@@ -23,7 +23,7 @@ model::Node repaired_copy(model::Node node) {
 
 }  // namespace
 
-std::string describe_outage(const model::Node& node, int64_t now) {
+std::string describe_outage(const model::Node& node, const model::Job& job, int64_t now) {
     const auto it = [&](std::string_view what) { return fmt::format("node {} {}", node.name(), what); };
     const auto time = [](int64_t at) { return format_rfc3339(at / kSecond * kSecond); };
     const auto& maintenance = node.maintenance();
@@ -33,7 +33,12 @@ std::string describe_outage(const model::Node& node, int64_t now) {
     if (!node_ready(node)) return it(node.has_drain_strategy() ? "is draining" : "is ineligible");
     if (node.has_maintenance())
         return it("takes only work that ends before its drain at " + time(maintenance.start_at()));
-    for (const auto& condition : model::conditions_of(node))
+    auto conditions = model::conditions_of(node);
+    std::ranges::stable_partition(conditions, [&](const model::NodeCondition& condition) {
+        return std::ranges::any_of(job.task_groups(),
+                                   [&](const auto& group) { return model::may_withhold(group, condition); });
+    });
+    for (const auto& condition : conditions)
         if (condition.rule().withheld != model::Withheld::Nothing) return it(condition.rule().clause);
     return "";
 }
@@ -42,7 +47,7 @@ RepairedCluster repair_nodes(const State& state, const model::Job& job, int64_t 
     RepairedCluster out{state, {}};
     size_t examined = 0;
     state.nodes.each([&](std::string_view, const NodePtr& node) {
-        if (!in_pool(job, *node) || !in_datacenters(job, *node) || describe_outage(*node, now).empty())
+        if (!in_pool(job, *node) || !in_datacenters(job, *node) || describe_outage(*node, job, now).empty())
             return true;
         const auto repaired = std::make_shared<const model::Node>(repaired_copy(*node));
         const auto suits = [&](const model::TaskGroup& group) {

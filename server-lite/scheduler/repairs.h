@@ -6,8 +6,9 @@
 
 namespace drover::server {
 
-// Returns a clause that names the node and what keeps work off it, or an empty string if nothing does.
-std::string describe_outage(const model::Node& node, int64_t now);
+// Returns a clause that names the node and what keeps work off it, or an empty string if nothing does. Of
+// several conditions, it names one that concerns the job.
+std::string describe_outage(const model::Node& node, const model::Job& job, int64_t now);
 
 struct RepairedCluster {
     State state;

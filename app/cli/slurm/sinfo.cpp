@@ -52,7 +52,7 @@ std::string node_reason(const model::NodeListStub& node) {
     if (node.scheduling_eligibility() != "eligible")
         reasons.emplace_back(node.drain() ? "draining" : "ineligible");
     for (const auto& condition : model::conditions_of(node))
-        if (condition.rule().withheld != model::Withheld::Nothing &&
+        if ((condition.rule().critical || condition.rule().withheld != model::Withheld::Nothing) &&
             std::ranges::count(reasons, condition.rule().name) == 0)
             reasons.emplace_back(condition.rule().name);
     return reasons.empty() ? kNoReason : join(reasons, ",");

@@ -4,9 +4,11 @@
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
+#include "model/node_conditions.h"
 #include "model/node_faults.h"
 #include "server-lite/scheduler/hardware/version.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
+#include "server-lite/scheduler/repairs.h"
 
 namespace drover::server {
 namespace {
@@ -176,6 +178,21 @@ TEST(GroupFeasibility, AnImageNeedsEnoughGpusThatCdiCovers) {
     EXPECT_TRUE(reason("oci", 2).starts_with("no CDI specification"));
     EXPECT_EQ(reason("oci", 3), kMissingDevices);
     EXPECT_EQ(reason("exec", 2), "");
+}
+
+TEST(DescribeOutage, NamesAConditionThatConcernsTheJob) {
+    model::Node worker;
+    worker.set_name("w");
+    worker.set_status("ready");
+    worker.set_scheduling_eligibility("eligible");
+    model::add_condition(worker, {model::ConditionKind::UserLookupFailing, "alice", "timeout"});
+    model::add_condition(worker, {model::ConditionKind::DriverMissing, "exec", "no runc"});
+    model::Job job;
+    auto& task = *job.add_task_groups()->add_tasks();
+    task.set_driver("exec");
+    EXPECT_EQ(describe_outage(worker, job, 0), "node w has lost a driver");
+    task.set_user("alice");
+    EXPECT_EQ(describe_outage(worker, job, 0), "node w cannot look up a user");
 }
 
 // The delays of one failure after the other, each at once when the attempt begins; the last one comes late,

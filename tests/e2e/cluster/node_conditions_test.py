@@ -3,13 +3,16 @@
 """A worker finds its own faults, takes no work that needs what is broken, and follows its machine."""
 import contextlib
 import os
+import signal
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 
 from disks_test import Disk
 from drover import Agent, event_types, job, task, wait_for
 from network import Network, partitioned
+from require import require_program
 from servers import Server, health
 
 NO_RETRY = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "Requeue": False,
@@ -37,7 +40,9 @@ class NodeConditions(unittest.TestCase):
                                **NO_RETRY))
             server.run_job(job("talks", [task(command="/bin/sh", args=[
                 "-c", f"{wait}; head -c 8000000 /dev/zero; touch {beats}; sleep 999"])]))
-            for name in ("first", "talks"):
+            for name in ("stopped", "stays"):
+                server.run_job(job(name, [task(driver="exec")]))
+            for name in ("first", "talks", "stopped", "stays"):
                 server.wait_running(name, 1)
             os.sync()
 
@@ -55,17 +60,32 @@ class NodeConditions(unittest.TestCase):
             self.assertRegex(worker.cli("doctor", "-config", worker.config, ok=False).stdout,
                              r"error +node +state-unwritable")
 
-            worker.kill9()
-            worker.kill_the_rest()
-            for mount in sorted(worker.mounts(), reverse=True)[:-1]:
-                subprocess.run(["umount", "-l", mount], check=True)
-            wait_for("an unused disk", lambda: subprocess.run(["umount", disk.place], check=False).returncode == 0)
+            self.assertEqual(server.cli("alloc", "exec", "-job", "stopped", "echo", "inside").stdout, "inside\n")
+            server.cli("job", "stop", "-detach", "stopped")
+            server.wait_status("stopped", "complete")
+
+            worker.process.send_signal(signal.SIGPWR)
+            wait_for("the shutdown", lambda: worker.process.poll() is not None)
+            wait_for("an unused disk", lambda: subprocess.run(["umount", "-R", disk.place], check=False).returncode == 0)
             disk.mount()
             worker.start()
             server.wait_status("second", "complete")
+            server.wait_running("stays", 1)
+            wait_for("no leftovers", lambda: "task-not-removed" not in problems(server))
             self.assertNotIn("state-unwritable", problems(server))
             self.assertEqual((starts.read_text(), statuses(server, "first")), ("\n", ["complete"]))
             self.assertNotIn("Killed", event_types(server.allocs("first")[0]["TaskStates"]["t"]))
+
+    def test_a_runtime_that_disappears_costs_no_job(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            runtime, runc = Path(directory, "runc"), require_program("runc")
+            runtime.symlink_to(runc)
+            with Agent(f'plugin "exec" {{\nconfig {{ runtime = "{runtime}" }}\n}}') as agent:
+                runtime.unlink()
+                agent.run_job(job("sweep", [task(driver="exec", command="/bin/true", args=[])], "batch", 4, **NO_RETRY))
+                wait_for("the condition", lambda: "driver-" in problems(agent))
+                runtime.symlink_to(runc)
+                wait_for("each index", lambda: statuses(agent, "sweep").count("complete") == 4)
 
     def test_services_follow_a_new_address(self) -> None:
         server_host, worker_host = Network(2).hosts  # neither has a default route
