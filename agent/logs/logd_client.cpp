@@ -55,8 +55,8 @@ struct LogdClient::Impl {
     StreamTable table;
 
     bool lock_held(const char* name) const {
-        UniqueFd fd(::openat(dir_fd.get(), name, O_RDWR | O_CLOEXEC | O_NOFOLLOW));
-        return fd && ::flock(fd.get(), LOCK_EX | LOCK_NB) != 0;
+        UniqueFd fd(::openat(dir_fd.get(), name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
+        return fd && ::flock(fd.get(), LOCK_SH | LOCK_NB) != 0;
     }
     Result<UniqueFd> connect(const char* name) const {
         UniqueFd fd(sys::connect_at(dir_fd.get(), name));

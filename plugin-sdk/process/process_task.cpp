@@ -198,6 +198,10 @@ Status ProcessTask::destroy(bool force) {
         if (auto fd = connect_shim(dir_fd); fd)
             if (send_request(fd->get(), shim::FrameType::Forget, nullptr, 0, kRequestId))
                 static_cast<void>(await_reply(fd->get(), kRequestId, kSecond));
+        // On a broken disk, the rest must wait for a repair. The error is not temporary, so the task counts
+        // as ended.
+        if (const int cause = locked.error().system_errno(); cause == EROFS || cause == EIO)
+            return make_error(Code::FailedPrecondition, "{}", locked.error().message());
         if (mono_now() > deadline)
             return make_error(Code::DeadlineExceeded, "task {}: its shim did not exit", impl_->id)
                 .with_retry(Retry::Yes);

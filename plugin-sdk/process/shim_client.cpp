@@ -197,9 +197,9 @@ Result<shim::Record> await_record(int fd, int64_t timeout_ns) {
 }
 
 bool shim_alive(int dir_fd) {
-    UniqueFd fd(::openat(dir_fd, shim::kTaskFile, O_RDWR | O_CLOEXEC | O_NOFOLLOW));
+    UniqueFd fd(::openat(dir_fd, shim::kTaskFile, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
     if (!fd) return false;
-    return ::flock(fd.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+    return ::flock(fd.get(), LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
 }
 
 Result<UniqueFd> lock_task_dir(int dir_fd, int64_t timeout_ns) {

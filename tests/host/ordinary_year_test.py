@@ -41,7 +41,7 @@ class OrdinaryYear(unittest.TestCase):
         self.runs.append(self.server.run(f"""
             cd /home/bob/project
             DROVER_TOKEN={self.token} DROVER_NAMESPACE=bob drover submit -detach -memory 64 -- \\
-                sh -c '{script}; echo {len(self.runs)} $(id -Gn) >>done'"""))
+                sh -c 'groups=$(id -Gn); {script}; echo {len(self.runs)} $groups >>done'"""))
         return self.runs[-1]
 
     def statuses(self, run: str) -> list[str]:
