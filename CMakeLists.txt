@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The rooms in dependency order, nothing else (cmake/ holds the how, CMakePresets.json the presets).
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(drover VERSION 0.5.0 LANGUAGES C CXX)
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(DroverToolchain)

@@ -26,3 +26,15 @@ endfunction()
 # What every plugin needs, however it comes by the SDK.
 set(DROVER_PLUGIN_NEEDS pkg-config>pkg-config fmt/format.h>libfmt-dev tl/expected.hpp>libexpected-dev
     grpcpp/grpcpp.h>libgrpc++-dev google/protobuf/message.h>libprotobuf-dev)
+
+# drover_check_cxx_library(RESULT): an error message if the compiler uses an older C++ library than GCC 16's.
+function(drover_check_cxx_library result)
+  try_compile(recent SOURCE_FROM_CONTENT version.cpp "#include <version>\nstatic_assert(_GLIBCXX_RELEASE >= 16);\nint main() {}"
+    NO_CACHE)
+  set(${result} "" PARENT_SCOPE)
+  if(NOT recent)
+    string(CONCAT message "${CMAKE_CXX_COMPILER} does not use the C++ library of GCC 16 or later. Use that g++, or give Clang "
+      "--gcc-install-dir=DIRECTORY, with the directory of `g++ -print-libgcc-file-name`.")
+    set(${result} "${message}" PARENT_SCOPE)
+  endif()
+endfunction()

@@ -21,7 +21,7 @@ function(drover_apply_profile target profile)
   elseif(profile STREQUAL "test")
     target_compile_options(${target} PRIVATE -O0)
   elseif(profile STREQUAL "cold" AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")
-    target_compile_options(${target} PRIVATE -Oz)
+    target_compile_options(${target} PRIVATE -Oz -Wno-pass-failed)  # libstdc++ asks to unroll loops
   endif()
 endfunction()
 

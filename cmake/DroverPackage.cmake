@@ -43,13 +43,13 @@ install(CODE "set(DROVER_PROGRAM \"${CMAKE_CROSSCOMPILING_EMULATOR};${CMAKE_BINA
 get_target_property(static_libraries drover_grpc INTERFACE_LINK_LIBRARIES)
 list(FILTER static_libraries INCLUDE REGEX "^/.*\\.a$")
 find_library(DROVER_STATIC_LIBSTDCXX libstdc++.a PATHS ${CMAKE_CXX_IMPLICIT_LINK_DIRECTORIES})
-list(APPEND static_libraries ${DROVER_STATIC_LIBSTDCXX})
+cmake_path(GET DROVER_STATIC_LIBSTDCXX PARENT_PATH gcc_directory)
 add_library(drover-glibc-compat SHARED ${CMAKE_CURRENT_LIST_DIR}/glibc_compat.c)
 add_dependencies(drover_product drover-glibc-compat)
 install(TARGETS drover-glibc-compat LIBRARY DESTINATION lib/drover COMPONENT libraries EXCLUDE_FROM_ALL)
 install(CODE "execute_process(COMMAND \"${packaging}/bundle_libraries.py\" drover \"${CMAKE_SYSROOT}/\"
   \"${CMAKE_LIBRARY_ARCHITECTURE}\" \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\" ${static_libraries}
-  COMMAND_ERROR_IS_FATAL ANY)" COMPONENT libraries EXCLUDE_FROM_ALL)
+  --gcc \"${gcc_directory}\" COMMAND_ERROR_IS_FATAL ANY)" COMPONENT libraries EXCLUDE_FROM_ALL)
 
 # The archive's files belong to root, whoever builds it, because tar restores owners when root unpacks it.
 set(archive drover-${PROJECT_VERSION}-linux-${CMAKE_SYSTEM_PROCESSOR})

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Flags, linker, ccache, third-party packages: everything that is the same for every room.
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
-set(CMAKE_C_STANDARD 11)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and scanning disables unity builds
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_CXX_FLAGS_DEV "-O0 -g1")
 set(CMAKE_C_FLAGS_DEV "-O0 -g1")
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1")
@@ -101,6 +102,10 @@ find_package(fmt REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(PkgConfig REQUIRED)
 include(DroverVersions)
+drover_check_cxx_library(problem)
+if(problem)
+  message(FATAL_ERROR "drover: ${problem}")
+endif()
 find_program(DROVER_PROTOC protoc REQUIRED)
 find_program(DROVER_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
 include(DroverGrpc)

@@ -19,9 +19,9 @@ endfunction()
 
 block()
   if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-    drover_require_version(Clang ${CMAKE_CXX_COMPILER_VERSION} 16)
+    drover_require_version(Clang ${CMAKE_CXX_COMPILER_VERSION} 22)
   elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    drover_require_version(GCC ${CMAKE_CXX_COMPILER_VERSION} 12)
+    drover_require_version(GCC ${CMAKE_CXX_COMPILER_VERSION} 16)
   endif()
 
   find_file(DROVER_BOOST_VERSION_HEADER boost/version.hpp REQUIRED)

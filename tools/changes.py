@@ -11,6 +11,7 @@ from typing import Iterator
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BASE = "b75859211e778bdfab5ca675bba9b58eaa41b713"  # the first release
 STRICT_BASE = "1e678f710724b8213b4efee9bb40b60b5c9a624a"  # files added after this release get more checks
+NEWEST_BASE = "440fca4ed2bbeb779205b08b18cc05d128bd273f"  # and after this commit, those of later linters
 FINDING = re.compile(r"^(?P<path>[^:\s][^:]*):(?P<line>\d+):(?P<rest>.*)$")
 Lines = dict[str, set[int]]
 

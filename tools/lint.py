@@ -21,17 +21,18 @@ import time
 from pathlib import Path
 from typing import NamedTuple, Optional
 
-from changes import (BASE, ROOT, STRICT_BASE, Lines, added_files, changed_files, checked_commit, in_new_lines,
-                     new_lines, run)
+from changes import (BASE, NEWEST_BASE, ROOT, STRICT_BASE, Lines, added_files, changed_files, checked_commit,
+                     in_new_lines, new_lines, run)
 from linters import require_linters
 from translation_units import affected, read_units
 
 # A unity build #includes its source files, so clang-tidy reports findings in them only with --header-filter.
-CLANG_TIDY = ("clang-tidy-16", "--quiet", "--header-filter=.*")
+CLANG_TIDY = ("clang-tidy-22", "--quiet", "--header-filter=.*")
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "drover" / "clang-tidy"
 CACHE_DAYS = 30
-LLVM = Path("/usr/lib/llvm-16")
+LLVM = Path("/usr/lib/llvm-22")
 NEW_FILE_CHECKS = "tools/clang-tidy-new-files.txt"
+NEWEST_FILE_CHECKS = "tools/clang-tidy-newest-files.txt"
 PLUGIN_SOURCE = "tools/lint_scope.cpp"
 HUGE_PAGES = "GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864"  # faster, as in ccache-launcher
 # A finding in a header that involves a system header's type, and appears only when a template is instantiated.
@@ -65,6 +66,10 @@ def dependencies(build: str) -> dict[str, list[str]]:
     return found
 
 
+def read_checks(path: str) -> list[str]:
+    return re.sub("#.*", "", Path(ROOT, path).read_text()).split()
+
+
 def has_llvm_headers() -> bool:
     return (LLVM / "include/clang/AST").exists() and (LLVM / "include/llvm/ADT").exists()
 
@@ -76,7 +81,9 @@ def units(build: str, new: Lines, only_changed: bool) -> list[Unit]:
     candidates = read_units(Path(ROOT), Path(build))
     # A new header is checked with the sources that include it.
     strict = affected(Path(ROOT), candidates, added_files(STRICT_BASE))
-    more_checks = "--checks=" + ",".join(re.sub("#.*", "", Path(ROOT, NEW_FILE_CHECKS).read_text()).split())
+    newest = affected(Path(ROOT), candidates, added_files(NEWEST_BASE))
+    newest_checks = read_checks(NEWEST_FILE_CHECKS)
+    strict_checks = read_checks(NEW_FILE_CHECKS) + ["-" + name.removeprefix("-") for name in newest_checks]
     if only_changed and ".clang-tidy" not in (changed := changed_files(checked_commit())):
         if NEW_FILE_CHECKS in changed:
             changed |= added_files(STRICT_BASE)
@@ -88,7 +95,8 @@ def units(build: str, new: Lines, only_changed: bool) -> list[Unit]:
         if "drover_pch_" in unit.output or (PLUGIN_SOURCE in unit.sources and not has_llvm_headers()):
             continue
         outputs = [os.path.join(build, word) for word in shlex.split(unit.command) if word.endswith((".o", ".pch"))]
-        key, options = None, [more_checks] if unit in strict else []
+        checks = strict_checks + (newest_checks if unit in newest else [])
+        key, options = None, ["--checks=" + ",".join(checks)] if unit in strict else []
         if all(output in inputs for output in outputs):
             contents = {file_digest(path) for output in outputs for path in inputs[output] if not path.endswith(".pch")}
             key = digest("\n".join([*linter, *options, unit.command, *sorted(contents)]))
@@ -145,12 +153,15 @@ def check(options: list[str], new: Lines, unit: Unit) -> list[str]:
 
 def spare_older_files(findings: set[str]) -> set[str]:
     """Drops what the checks for new files have found in the older files of the same translation unit."""
-    added = added_files(STRICT_BASE)
+    added, newest = added_files(STRICT_BASE), added_files(NEWEST_BASE)
+    newest_checks = set(read_checks(NEWEST_FILE_CHECKS))
     everywhere = set(run(CLANG_TIDY[0], "--list-checks").stdout.split())
 
     def applies(finding: str) -> bool:
         match = re.fullmatch(r"([^:]+):.* \[((?:bugprone|performance)-\S+)\]", finding)
-        return not match or match[1] in added or not everywhere.isdisjoint(match[2].split(","))
+        if not match or not everywhere.isdisjoint(checks := match[2].split(",")):
+            return True
+        return match[1] in (newest if newest_checks.issuperset(checks) else added)
     return set(filter(applies, findings))
 
 

@@ -27,10 +27,6 @@ Status check_address(const std::string& address) {
     return {};
 }
 
-bool contains(const std::vector<std::string>& list, const std::string& address) {
-    return std::find(list.begin(), list.end(), address) != list.end();
-}
-
 // Tunnels.Listen is excluded, so that an idle node has only one connection.
 bool is_tunnel_traffic(const google::protobuf::MethodDescriptor& method) {
     return method.service()->name() == "Tunnels" && method.name() != "Listen";
@@ -70,10 +66,11 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         list.clear();
         for (const auto* addresses : {&told, &configured, &discovered})
             for (const auto& address : *addresses)
-                if (!contains(list, address)) list.push_back(address);
+                if (!std::ranges::contains(list, address)) list.push_back(address);
         switch_to(chosen);
         for (auto* by_address : {&channels, &tunnel_channels})
-            std::erase_if(*by_address, [this](const auto& entry) { return !contains(list, entry.first); });
+            std::erase_if(*by_address,
+                          [this](const auto& entry) { return !std::ranges::contains(list, entry.first); });
     }
 
     void switch_to(const std::string& address) {
@@ -92,7 +89,7 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         const auto sharing = for_tunnel ? ServerChannel::Sharing::Never : ServerChannel::Sharing::Allowed;
         for (size_t i = 0; i < list.size(); ++i) {
             const auto& address = list[(current + i) % list.size()];
-            if (contains(call.tried, address)) continue;
+            if (std::ranges::contains(call.tried, address)) continue;
             auto& channel = (for_tunnel ? tunnel_channels : channels)[address];
             if (!channel) channel = std::make_shared<ServerChannel>(address, tls, region, sharing);
             return channel;
@@ -171,7 +168,7 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         }
         if (result) return call->done(std::move(result));
         if (stopping) return call->done(make_error(Code::Cancelled, "call was cancelled"));
-        if (!contains(call->messages, result.error().message()))
+        if (!std::ranges::contains(call->messages, result.error().message()))
             call->messages.push_back(result.error().message());
         call->causes.push_back(reason_of(result.error()));
         if (failed) return attempt(call, result.error());
@@ -262,7 +259,7 @@ void RemoteCluster::track_lineage(std::string lineage, std::function<Status(cons
     {
         const std::lock_guard lock(impl_->mutex);
         for (const auto& call : impl_->open)
-            if (lineage != impl_->lineage && !contains(impl_->told, call->tried.back()))
+            if (lineage != impl_->lineage && !std::ranges::contains(impl_->told, call->tried.back()))
                 stale.push_back(call->attempt);
         impl_->lineage = std::move(lineage);
         impl_->save_lineage = std::move(save);

@@ -213,7 +213,8 @@ class Forecaster {
         times.erase(std::unique(times.begin(), times.end()), times.end());
         const bool quota_decided = quota_decides_;
         // The last attempt that succeeds is the earliest, and stays in the forecast.
-        std::ranges::partition_point(times, [&](int64_t time) { return !try_start(time, now_); });
+        std::ignore =
+            std::ranges::partition_point(times, [&](int64_t time) { return !try_start(time, now_); });
         quota_decides_ = quota_decided && out_.start() == earliest;
     }
 

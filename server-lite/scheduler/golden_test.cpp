@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "model/csi.h"
 #include "model/feature_level.h"
+#include "model/sorted_map.h"
 #include "model/status.h"
 #include "server-lite/broker/plan_check.h"
 #include "server-lite/broker/rejection_tracker.h"
@@ -351,7 +352,7 @@ class Story {
         const auto latest = state_.latest_deployment("default", job);
         std::string out = fmt::format("version {} {}: {}\n", latest->job_version(), latest->status(),
                                       latest->status_description());
-        for (const auto& [name, group] : std::map(latest->task_groups().begin(), latest->task_groups().end()))
+        for (const auto& [name, group] : model::sorted(latest->task_groups()))
             out += fmt::format("{}: {} wanted, {} canaries{}, {} placed, {} healthy, {} unhealthy\n", name,
                                group.desired_total(), group.desired_canaries(),
                                group.promoted() ? " promoted" : "", group.placed_allocs(),
@@ -450,7 +451,7 @@ class Story {
         std::string out;
         for (const auto& eval : state_.job_evals("default", job)) {
             if (eval->status() != "blocked") continue;
-            for (const auto& [group, metric] : by_name(eval->failed_tg_allocs()))
+            for (const auto& [group, metric] : model::sorted(eval->failed_tg_allocs()))
                 out += shortages_text(metric);
         }
         return out.empty() ? "nothing is blocked\n" : out;

@@ -6,16 +6,11 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/sorted_map.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
-
-// Sorts a protobuf map, whose iteration order differs between runs.
-template <class Map>
-auto by_name(const Map& map) {
-    return std::map(map.begin(), map.end());
-}
 
 inline std::string placement_failure_text(const std::string& group, const model::AllocationMetric& metric) {
     std::string line = fmt::format("no room for {}: {} evaluated", group, metric.nodes_evaluated());
@@ -108,11 +103,11 @@ inline std::string describe(const State& state, const Decision& decision, int64_
         lines.push_back(e.wait_until() == 0 ? fmt::format("next: {} of {}", e.triggered_by(), e.job_id())
                                             : fmt::format("later: {} in {}", e.triggered_by(),
                                                           format_duration(e.wait_until() - now)));
-    for (const auto& [name, m] : by_name(decision.eval.failed_tg_allocs()))
+    for (const auto& [name, m] : model::sorted(decision.eval.failed_tg_allocs()))
         lines.push_back(placement_failure_text(name, m));
     for (const auto& note : decision.eval.plan_annotations().notes()) lines.push_back(note);
     if (decision.plan.has_deployment())
-        for (const auto& [name, group] : by_name(decision.plan.deployment().task_groups()))
+        for (const auto& [name, group] : model::sorted(decision.plan.deployment().task_groups()))
             lines.push_back(fmt::format("deployment of version {}: {} of {}{}",
                                         decision.plan.deployment().job_version(), name, group.desired_total(),
                                         group.desired_canaries() > 0

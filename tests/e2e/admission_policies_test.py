@@ -138,7 +138,8 @@ class AdmissionPolicies(unittest.TestCase):
                                 (self.token("author", 'sentinel { capabilities = ["sentinel-submit"] }'),
                                  [403, 403, 200, 403, 403]),
                                 (self.token("writer", 'sentinel { policy = "write" }'), [200, 200, 200, 200, 404])):
-            self.assertEqual([self.agent.status(*request, token=token) for request in requests], statuses)
+            self.assertEqual([self.agent.status(method, target, body, token) for method, target, body in requests],
+                             statuses)
 
     def test_the_manual_example_exempts_a_submitter(self) -> None:
         page = (ROOT / "docs/operating/admission-policies.md").read_text()

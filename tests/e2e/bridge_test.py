@@ -12,7 +12,6 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import linux
 from drover import Agent, job, task, wait_for
 from require import require
 
@@ -57,7 +56,7 @@ class NftBackend(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         require(os.geteuid() == 0, "needs root")
-        linux.unshare(linux.CLONE_NEWNS | linux.CLONE_NEWNET)
+        os.unshare(os.CLONE_NEWNS | os.CLONE_NEWNET)
         shell(TOPOLOGY.format(backend=cls.backend))
         cls.agent = Agent(CONFIG)
         cls.addClassCleanup(cls.agent.destroy)

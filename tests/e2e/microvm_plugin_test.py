@@ -15,6 +15,7 @@ from image_builder import busybox_image
 from image_registry import ImageRegistry
 from linkage import libraries_beyond_glibc
 from nomad_cluster import NomadCluster
+from toolchain import compiler_options
 
 SOURCE = Path(__file__).resolve().parents[2]
 PLUGIN = Path(BUILD, "lib/drover/plugins/drover-driver-microvm")
@@ -72,11 +73,9 @@ class Standalone(PluginTest):
     def test_builds_from_the_installed_sdk_alone(self) -> None:
         copy = shutil.copytree(SOURCE / "drivers/microvm", self.dir / "source/drivers/microvm")
         prefix, out = self.dir / "prefix", self.dir / "out"
-        cache = Path(BUILD, "CMakeCache.txt").read_text().splitlines()
-        compiler = next(line.split("=")[1] for line in cache if line.startswith("CMAKE_CXX_COMPILER:"))
         for args in (["--install", BUILD, "--prefix", prefix, "--component", "plugin-sdk"],
                      ["-G", "Ninja", "-S", copy / "standalone", "-B", out, f"-DCMAKE_PREFIX_PATH={prefix}",
-                      f"-DCMAKE_CXX_COMPILER={compiler}", "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=0"],
+                      *compiler_options(), "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=0"],
                      ["--build", out, "-j2"]):
             done = subprocess.run(["cmake", *map(str, args)], capture_output=True, text=True, check=False)
             self.assertEqual(done.returncode, 0, done.stdout[-4000:] + done.stderr[-4000:])

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import jsonschema  # type: ignore[import]
+import jsonschema  # type: ignore[import-untyped]
 
 from drover import BUILD, job, task, wait_for
 from enrollment import new_ca, new_machine

@@ -12,6 +12,7 @@ import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import BUILD, DROVER  # noqa: E402
+from toolchain import compiler_options  # noqa: E402
 
 BUILD_DIR = os.path.abspath(BUILD)
 
@@ -21,8 +22,6 @@ class PluginNew(unittest.TestCase):
     def setUpClass(cls):
         cls.dir = tempfile.mkdtemp(prefix="drover-new-")
         cls.prefix = os.path.join(cls.dir, "prefix")
-        with open(os.path.join(BUILD_DIR, "CMakeCache.txt")) as f:
-            cls.compiler = re.search(r"^CMAKE_CXX_COMPILER:\w+=(.*)$", f.read(), re.M).group(1)
         cls.run_ok("cmake", "--install", BUILD_DIR, "--prefix", cls.prefix, "--component", "plugin-sdk")
 
     @classmethod
@@ -48,7 +47,7 @@ class PluginNew(unittest.TestCase):
                          ["CMakeLists.txt", "README.md", "check.hcl", "example.nomad.hcl", "main.cpp", *more_files])
         out = os.path.join(self.dir, "out-" + name)
         configure = ("cmake", "-S", project, "-B", out, f"-DCMAKE_PREFIX_PATH={self.prefix}",
-                     f"-DCMAKE_CXX_COMPILER={self.compiler}", "-DCMAKE_BUILD_TYPE=Debug")
+                     *compiler_options(), "-DCMAKE_BUILD_TYPE=Debug")
         self.run_ok(*configure)  # where only the SDK is installed
         self.run_ok(*configure, f"-DDROVER={os.path.abspath(DROVER)}")
         printed = self.run_ok("cmake", "--build", out, "--target", "release")

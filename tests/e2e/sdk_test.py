@@ -18,6 +18,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
 from go_host import run_go_host  # noqa: E402
 from linkage import libraries_beyond_glibc  # noqa: E402
+from toolchain import cmake_cache, compiler_options  # noqa: E402
 
 SOURCE = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
 BUILD_DIR = os.path.abspath(BUILD)
@@ -25,14 +26,10 @@ with open(os.path.join(SOURCE, "docs", "extending", "task-driver.md"), encoding=
     DOCS = page.read()
 
 
-def cache(name):
-    with open(os.path.join(BUILD_DIR, "CMakeCache.txt")) as f:
-        return re.search(rf"^{name}:\w+=(.*)$", f.read(), re.M).group(1)
-
-
 class InstalledSdk(unittest.TestCase):
     """Tests of the SDK with one compiler."""
-    compiler = cache("CMAKE_CXX_COMPILER")
+    compiler = cmake_cache("CMAKE_CXX_COMPILER")
+    flags = cmake_cache("CMAKE_CXX_FLAGS").split()
 
     @classmethod
     def setUpClass(cls):
@@ -73,13 +70,13 @@ class InstalledSdk(unittest.TestCase):
         for name in names:
             with open(each, "w") as f:
                 f.write(f'#include "{name}"\n#include "{name}"\n')
-            self.run_ok(self.compiler, "-std=c++20", "-fsyntax-only", "-Wall", "-Wextra", "-Wconversion",
+            self.run_ok(self.compiler, *self.flags, "-std=c++20", "-fsyntax-only", "-Wall", "-Wextra", "-Wconversion",
                         "-Wno-sign-conversion", "-Wshadow", "-Werror", "-I", os.path.join(self.prefix, "include"), each)
 
-    def build_examples(self, copy, out, compiler):
+    def build_examples(self, copy, out):
         self.run_ok("cmake", "-S", copy, "-B", out, f"-DCMAKE_PREFIX_PATH={self.prefix}",
-                    f"-DCMAKE_CXX_COMPILER={compiler}", "-DCMAKE_BUILD_TYPE=Debug",
-                    "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Werror")
+                    f"-DCMAKE_CXX_COMPILER={self.compiler}", "-DCMAKE_BUILD_TYPE=Debug",
+                    f"-DCMAKE_CXX_FLAGS={' '.join(self.flags)} -Wall -Wextra -Werror")
         self.run_ok("cmake", "--build", out, "-j2")
         self.assertEqual(libraries_beyond_glibc(os.path.join(out, "drover-driver-script")), set())
 
@@ -89,12 +86,13 @@ class InstalledSdk(unittest.TestCase):
 
 
 class Toolchains(InstalledSdk):
-    """The SDK with Debian's default compiler, and built from source by another project."""
+    """The SDK with GCC, and built from source by another project."""
     compiler = "g++"
+    flags = []
 
     def test_examples(self):
         copy = shutil.copytree(os.path.join(SOURCE, "examples", "plugins"), os.path.join(self.dir, "project"))
-        self.build_examples(copy, self.out, self.compiler)
+        self.build_examples(copy, self.out)
         self.run_examples(self.out)
 
     def test_5_fetched_by_another_project(self):
@@ -118,8 +116,8 @@ set_target_properties(shared PROPERTIES DROVER_SHARED_RUNTIME ON LINKER_LANGUAGE
 """)
         out = os.path.join(self.dir, "fetching-out")
         self.run_ok("cmake", "-G", "Ninja", "-S", project, "-B", out, f"-DDROVER={SOURCE}", "-DCMAKE_BUILD_TYPE=Dev",
-                    "-DCMAKE_UNITY_BUILD=ON",
-                    *(f"-D{name}={cache(name)}" for name in ("CMAKE_CXX_COMPILER", "CMAKE_C_COMPILER")))
+                    "-DCMAKE_UNITY_BUILD=ON", f"-DCMAKE_C_COMPILER={cmake_cache('CMAKE_C_COMPILER')}",
+                    *compiler_options())
         steps = self.run_ok("ninja", "-C", out, "-n")
         self.assertIn("drover_plugin-sdk", steps)
         self.assertNotRegex(steps, r"server-lite|agent/|proto/model|_test")
@@ -138,7 +136,7 @@ class Sdk(InstalledSdk):
         self.assertNotRegex(made, r"server-lite|agent/|proto/model|_test\b")
 
     def compile_errors(self, source):
-        done = subprocess.run([self.compiler, "-std=c++20", "-fsyntax-only", "-Wall", "-Werror",
+        done = subprocess.run([self.compiler, *self.flags, "-std=c++20", "-fsyntax-only", "-Wall", "-Werror",
                                f"-I{self.prefix}/include", "-x", "c++", "-"],
                               input=source, capture_output=True, text=True, check=False)
         return re.findall(r"(?m)^.*error: .*", done.stderr)
@@ -165,7 +163,7 @@ class Sdk(InstalledSdk):
     def test_2_examples_build_outside(self):
         copy = os.path.join(self.dir, "project")  # nothing of the tree is near
         shutil.copytree(os.path.join(SOURCE, "examples", "plugins"), copy)
-        self.build_examples(copy, self.out, cache("CMAKE_CXX_COMPILER"))
+        self.build_examples(copy, self.out)
         for name, most in (("script_driver.cpp", 150), ("slots_device.cpp", 160), ("ring_device.cpp", 200),
                            ("queue_driver.cpp", 150)):
             with open(os.path.join(copy, name)) as f:
@@ -265,6 +263,16 @@ task "ending" {{
              "-DCMAKE_FIND_ROOT_PATH_MODE_INCLUDE=ONLY"], capture_output=True, text=True, check=False)
         self.assertNotEqual(done.returncode, 0)
         self.assertIn("libexpected-dev", done.stderr)
+
+    def test_5_an_old_cxx_library_is_named(self):
+        old = pathlib.Path(self.dir, "old")
+        old.mkdir()
+        (old / "version").write_text("#define _GLIBCXX_RELEASE 12\n")
+        done = subprocess.run(
+            ["cmake", "-S", os.path.join(SOURCE, "examples", "plugins"), "-B", old / "out",
+             f"-DCMAKE_PREFIX_PATH={self.prefix}", f"-DCMAKE_CXX_FLAGS=-I{old}"],
+            capture_output=True, text=True, check=False)
+        self.assertIn("does not use the C++ library of GCC 16", " ".join(done.stderr.split()))
 
     def test_6_under_go_plugin(self):
         """A host in Go that plays Nomad: tests/e2e/interop/host."""

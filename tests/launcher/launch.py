@@ -111,7 +111,7 @@ def run_isolated(command: list[str], timeout: int, result: Result) -> int:
                 raise NoIsolation("cgroups are read-only")
             cleanup.callback(cgroups.remove)
             cgroups.create()
-            linux.unshare(linux.CLONE_NEWPID)
+            os.unshare(os.CLONE_NEWPID)
         except OSError as error:
             raise NoIsolation(f"the sandbox is not allowed ({error.strerror})") from None
         reader, writer = os.pipe()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Namespace and mount system calls that Python 3.11 lacks."""
+"""Mount and process system calls that Python lacks."""
 import ctypes
 import os
 import re
@@ -7,11 +7,6 @@ import signal
 from pathlib import Path
 from typing import NamedTuple
 
-CLONE_NEWNS = 0x00020000
-CLONE_NEWCGROUP = 0x02000000
-CLONE_NEWIPC = 0x08000000
-CLONE_NEWPID = 0x20000000
-CLONE_NEWNET = 0x40000000
 MS_BIND = 0x1000
 MS_REC = 0x4000
 MS_PRIVATE = 0x40000
@@ -32,10 +27,6 @@ class Mount(NamedTuple):
 def _check(result: int, call: str) -> None:
     if result != 0:
         raise OSError(ctypes.get_errno(), f"{call}: {os.strerror(ctypes.get_errno())}")
-
-
-def unshare(flags: int) -> None:
-    _check(_libc.unshare(flags), "unshare")
 
 
 def mount(source: str | Path, target: str | Path, kind: str = "", flags: int = 0, options: str = "") -> None:
@@ -59,7 +50,7 @@ def adopt_orphans() -> None:
 def undo_pid_unshare() -> None:
     """Makes later children start in this process's own PID namespace again."""
     with open("/proc/self/ns/pid", "rb") as namespace:
-        _check(_libc.setns(namespace.fileno(), CLONE_NEWPID), "setns")
+        os.setns(namespace, os.CLONE_NEWPID)
 
 
 def mounts() -> list[Mount]:

@@ -64,7 +64,7 @@ def enter(scratch: Path, cgroups: Cgroups) -> None:
     """Moves the calling process, which is the first of a new PID namespace, into the sandbox."""
     directory = os.getcwd()
     cgroups.enter()
-    linux.unshare(linux.CLONE_NEWNS | linux.CLONE_NEWNET | linux.CLONE_NEWIPC)
+    os.unshare(os.CLONE_NEWNS | os.CLONE_NEWNET | os.CLONE_NEWIPC)
     linux.mount("", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
     for kind, target in (("proc", "/proc"), ("sysfs", "/sys")):
         linux.detach(target)

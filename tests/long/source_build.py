@@ -3,10 +3,10 @@
 """Runs ./drover-up and ./run-tests on a minimal Debian system.
 
   container  Debian 12 without .git, with a container's capabilities and read-only cgroups, with and without root
-  debian13   Debian 13 with all privileges, and with the compiler and libraries found there
+  debian13   Debian 13 with all privileges, and with the libraries found there
 
 It tests a commit, not uncommitted changes. The root file system is kept with its build directory and compiler cache;
-delete it to test the package lists from scratch.
+delete it to test the package lists from scratch. GCC, CMake, Python and Node.js come from conda-forge.
 """
 import argparse
 import os
@@ -23,6 +23,10 @@ from root_systems import CACHE, base_system  # noqa: E402
 from steps import SOURCE, announce, run  # noqa: E402
 
 LOCAL_CERTIFICATES = "usr/local/share/ca-certificates"
+TOOLCHAIN = Path("opt/toolchain")
+TOOLCHAIN_PACKAGES = ("gxx=16", "cmake=4.4", "python=3.15", "nodejs=26")
+TOOLCHAIN_FILES = ("bin/cmake", "bin/cpack", "bin/ctest", "bin/node", "bin/npm", "bin/python3", "lib/libgcc_s.so.1",
+                   "lib/libstdc++.so.6")
 NO_CLOUD = [f"{cloud}_ENV_URL=http://127.0.0.1:1" for cloud in ("AWS", "GCE", "AZURE", "DO")]
 BUILD = "sh -ec '. tools/steps.sh; probe_npm release; build release drover_product'"
 UP_AND_DOWN = "sh -ec './drover-up; {} curl -sf -o /dev/null 127.0.0.1:4646/ui/ || exit; ./drover-up down'"
@@ -51,6 +55,19 @@ DEBIAN13_STEPS = {
 SYSTEMS = {"container": ("bookworm", CONTAINER_STEPS), "debian13": ("trixie", DEBIAN13_STEPS)}
 
 
+def install_toolchain(root: Path) -> None:
+    run("micromamba", "create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--always-copy",
+        "--prefix", root / TOOLCHAIN, "--relocate-prefix", "/" / TOOLCHAIN, *TOOLCHAIN_PACKAGES)
+    for name in TOOLCHAIN_FILES:
+        Path(root, "usr/local", name).symlink_to("/" / TOOLCHAIN / name)
+    for name, driver in (("cc", "gcc"), ("gcc", "gcc"), ("c++", "g++"), ("g++", "g++")):
+        wrapper = root / "usr/local/bin" / name
+        wrapper.write_text(f'#!/bin/sh\nexec /{TOOLCHAIN}/bin/{driver} --sysroot=/ -B/usr/lib/x86_64-linux-gnu '
+                           '-idirafter /usr/include/x86_64-linux-gnu "$@"\n')
+        wrapper.chmod(0o755)
+    run("ldconfig", "-r", root)
+
+
 def create_root(suite: str, root: Path) -> None:
     CACHE.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=root.parent) as staging:
@@ -63,6 +80,7 @@ def create_root(suite: str, root: Path) -> None:
         # npm and pip may reach their registries through a mirror that has a private CA.
         if Path("/", LOCAL_CERTIFICATES).is_dir():
             shutil.copytree(Path("/", LOCAL_CERTIFICATES), new / LOCAL_CERTIFICATES, dirs_exist_ok=True)
+        install_toolchain(new)
         (new / "src").mkdir()
         new.rename(root)
 

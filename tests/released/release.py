@@ -52,7 +52,8 @@ class Release:
     def extract(self, destination: str, prefix: str = "") -> None:
         """Unpacks the files of state.tar.gz whose names start with the prefix."""
         with tarfile.open(self.directory / "state.tar.gz") as archive:
-            archive.extractall(destination, [one for one in archive if one.name.startswith(prefix)], numeric_owner=True)
+            archive.extractall(destination, [one for one in archive if one.name.startswith(prefix)], numeric_owner=True,
+                               filter="fully_trusted")  # the data includes owners, FIFOs and absolute links
 
     def compare(self, name: str, current: Any) -> Iterator[Difference]:
         """Compares `current` with the recorded response `name`. Yields changed and missing fields, and added and

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import jsonschema  # type: ignore[import]
+import jsonschema  # type: ignore[import-untyped]
 
 from drover import DEADLINE
 
@@ -117,7 +117,7 @@ class OpenApiClient:
         method, target = request.format(**self.ids).split()
         headers = {"X-Nomad-Token": self.token_for(operation), **(headers or {})}
         with contextlib.closing(http.client.HTTPConnection(self.agent.ip, self.agent.http, DEADLINE)) as connection:
-            connection.request(method, target, body, headers | (WEBSOCKET_HEADERS if status == 101 else {}))
+            connection.request(method, target, body, {**headers, **(WEBSOCKET_HEADERS if status == 101 else {})})
             response = connection.getresponse()
             assert response.status == status, f"{request}: status {response.status}: {response.read()!r}"
             responses = operation["responses"]

@@ -17,5 +17,7 @@ int main() {
 
 def build_runtime_probe(directory: Path, *options: str) -> Path:
     program = directory / "program"
-    subprocess.run(["g++", "-xc++", "-", "-xnone", *options, "-o", program], input=PROGRAM, text=True, check=True)
+    # A C++ runtime calls them only if it was built for a recent glibc, as the distribution's is.
+    subprocess.run(["/usr/bin/g++", "-xc++", "-", "-xnone", *options, "-o", program], input=PROGRAM, text=True,
+                   check=True)
     return program

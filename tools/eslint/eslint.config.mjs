@@ -11,7 +11,5 @@ export default [
   {
     files: ["**/*.js", "**/*.jsx"],
     languageOptions: { globals: globals.browser, parserOptions: { ecmaFeatures: { jsx: true } } },
-    // ESLint 9, the last version for the Node.js of Debian 12, does not count <Component /> as a use.
-    rules: { "no-unused-vars": ["error", { varsIgnorePattern: "^[A-Z]" }] },
   },
 ];

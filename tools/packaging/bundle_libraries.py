@@ -21,12 +21,13 @@ COMPILED_IN = ["/usr/include/boost/version.hpp", "/usr/include/fmt/format.h", "/
 COMMON_LICENCES = Path("/usr/share/common-licenses")
 
 
-def shared_libraries(prefix: Path, directory: Path) -> set[Path]:
-    """Returns the libraries in `directory`, other than glibc's, that the programs load directly or indirectly."""
+def shared_libraries(prefix: Path, directories: list[Path]) -> set[Path]:
+    """Returns the libraries in `directories`, other than glibc's, that the programs load directly or indirectly."""
     pending = LOADED_AT_RUN_TIME + [name for program in elf_files(prefix) for name in needed_libraries(program)]
     found: set[Path] = set()
     while pending:
-        library = directory / pending.pop()
+        name = pending.pop()
+        library = next((one / name for one in directories if (one / name).exists()), directories[-1] / name)
         if library in found or GLIBC.fullmatch(library.name):
             continue
         if not library.exists():
@@ -62,6 +63,15 @@ def write_notices(sysroot: Path, files: list[Path], notices: Path) -> None:
     (notices / "SOURCES").write_text("".join(sorted(sources)))
 
 
+def write_gcc_notice(gcc: Path, notices: Path) -> None:
+    """The C++ runtime need not come from a package, but it has the same licence as the package of that name."""
+    licence = Path("/usr/share/doc/libstdc++6/copyright").read_text()
+    (notices / "gcc-runtime.txt").write_text(
+        f"libstdc++ and libgcc are those of GCC {gcc.name} for {gcc.parent.name}.\n"
+        f"Their source code is at https://gcc.gnu.org/releases.html.\n\n{licence}")
+    shutil.copyfile(COMMON_LICENCES / "GPL-3", notices / COMMON_LICENCES.name / "GPL-3")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("product", choices=["drover", "sdk"])
@@ -69,16 +79,20 @@ def main() -> None:
     parser.add_argument("triplet", help="such as x86_64-linux-gnu")
     parser.add_argument("prefix", type=Path)
     parser.add_argument("static_libraries", type=Path, nargs="*")
+    parser.add_argument("--gcc", type=Path, help="the directory of the compiler's libstdc++.a")
     args = parser.parse_args()
     os.umask(0o022)
     if args.product == "sdk":  # it has only static libraries
         write_notices(args.sysroot, [], args.prefix / "share/doc/libdrover-plugin-sdk-dev/notices")
         return
-    libraries = shared_libraries(args.prefix, args.sysroot / "usr/lib" / args.triplet)
+    libraries = shared_libraries(args.prefix, [args.gcc, args.sysroot / "usr/lib" / args.triplet])
     for library in libraries:
         copy = shutil.copyfile(library, args.prefix / "lib/drover" / library.name)
         add_fallback(copy, copy.with_name("libdrover-glibc-compat.so"))
-    write_notices(args.sysroot, [*libraries, *args.static_libraries], args.prefix / "share/doc/drover/notices")
+    notices = args.prefix / "share/doc/drover/notices"
+    packaged = [library for library in libraries if library.parent != args.gcc]
+    write_notices(args.sysroot, [*packaged, *args.static_libraries], notices)
+    write_gcc_notice(args.gcc, notices)
 
 
 if __name__ == "__main__":

@@ -89,7 +89,7 @@ class SdkReference(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        clang = shutil.which("clang++-16") or shutil.which("clang++")
+        clang = shutil.which("clang++-22") or shutil.which("clang++")
         require(clang, "clang is not installed (run tools/setup)")
         cls.prefix = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         subprocess.run(["cmake", "--install", BUILD, "--prefix", cls.prefix, "--component", "plugin-sdk"], check=True,

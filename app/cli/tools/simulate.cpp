@@ -11,6 +11,7 @@
 #include "cli/output/show.h"
 #include "cli/tools/replay_command.h"
 #include "jobspec/agent_config.h"
+#include "model/sorted_map.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/namespaces.pb.h"
@@ -221,8 +222,7 @@ bool show_blocked_jobs(const Invocation& in, const server::State& state) {
         if (eval->status() != model::kEvalStatusBlocked) return;
         any = true;
         in.io.line(in.io.bold(fmt::format("\nJob {} is waiting for capacity", quoted(eval->job_id()))));
-        for (const auto& [group, metrics] :
-             std::map(eval->failed_tg_allocs().begin(), eval->failed_tg_allocs().end()))
+        for (const auto& [group, metrics] : model::sorted(eval->failed_tg_allocs()))
             in.io.line(failed_group_title(group, metrics) + "\n" + metrics_text(metrics, false, "  "));
     });
     return any;

@@ -8,6 +8,7 @@
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/show.h"
+#include "model/sorted_map.h"
 #include "proto/cluster/csi.pb.h"
 
 namespace drover::cli {
@@ -257,7 +258,7 @@ int show_csi_volume(Invocation& in, api::Client& client) {
         topologies.push_back({fmt::format("{:02}", topologies.size() - 1), segments_text(one)});
     for (const auto& one : volume.requested_capabilities())
         modes.push_back({one.access_mode(), one.attachment_mode()});
-    for (const auto& [node, state] : std::map(volume.attached_to().begin(), volume.attached_to().end()))
+    for (const auto& [node, state] : model::sorted(volume.attached_to()))
         nodes.push_back({limit_id(node, id_length(in)), state});
     show_section(in, "Topologies", topologies);
     show_section(in, "Capabilities", modes);
@@ -386,7 +387,7 @@ int csi_plugin_status(Invocation& in, api::Client& client) {
     if (in.on("short")) return kExitOk;
     std::vector<Row> rows = {{"Node ID", "Role", "Accessible Topology", "Health"}};
     for (const auto* by_node : {&plugin.controllers(), &plugin.nodes()})
-        for (const auto& [node, info] : std::map(by_node->begin(), by_node->end()))
+        for (const auto& [node, info] : model::sorted(*by_node))
             if (in.on("verbose") || !info.healthy())
                 rows.push_back(
                     {limit_id(node, id_length(in)), by_node == &plugin.nodes() ? "node" : "controller",

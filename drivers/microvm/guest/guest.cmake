@@ -9,7 +9,7 @@ add_executable(drover-microvm-init
   ${CMAKE_CURRENT_LIST_DIR}/results.cpp
   ${CMAKE_CURRENT_LIST_DIR}/sessions.cpp
 )
-target_compile_features(drover-microvm-init PRIVATE cxx_std_20)
+target_compile_features(drover-microvm-init PRIVATE cxx_std_23)
 target_include_directories(drover-microvm-init PRIVATE ${CMAKE_CURRENT_LIST_DIR}/../../..)
 target_compile_options(drover-microvm-init PRIVATE ${DROVER_WARNINGS} -Os -g0 -fno-exceptions -fno-rtti
   -fno-asynchronous-unwind-tables -ffunction-sections -fdata-sections)

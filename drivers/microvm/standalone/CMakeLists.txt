@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Builds the microvm driver against an installed SDK, as a third party would. It needs only drivers/microvm.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(drover-driver-microvm CXX)
+set(CMAKE_CXX_STANDARD 23)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 find_package(DroverPluginSDK REQUIRED COMPONENTS Images)
 find_package(LibArchive REQUIRED)
 

@@ -4,13 +4,11 @@
 The namespaces are anonymous, so they disappear with their last process.
 """
 import contextlib
-import ctypes
 import os
 import subprocess
 import threading
 from typing import Iterator
 
-CLONE_NEWNET = 0x40000000
 BRIDGE_ADDRESS = "10.99.0.254"
 
 
@@ -22,8 +20,7 @@ def run(*command: str) -> None:
 
 def new_namespace() -> None:
     """Moves the calling thread, and its future children, into a new network namespace."""
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
-        raise OSError(ctypes.get_errno(), "no network namespaces")
+    os.unshare(os.CLONE_NEWNET)
 
 
 def from_hosts(text: str) -> str:

@@ -66,7 +66,7 @@ class NodeConditions(unittest.TestCase):
 
             worker.process.send_signal(signal.SIGPWR)
             wait_for("the shutdown", lambda: worker.process.poll() is not None)
-            wait_for("an unused disk", lambda: subprocess.run(["umount", "-R", disk.place], check=False).returncode == 0)
+            wait_for("an unused disk", lambda: subprocess.call(["umount", "-R", disk.place]) == 0)
             disk.mount()
             worker.start()
             server.wait_status("second", "complete")

@@ -8,7 +8,7 @@ import sys
 import time
 from typing import Any, Iterator
 
-from pyspark import BarrierTaskContext, SparkContext, TaskContext  # type: ignore[import]
+from pyspark import BarrierTaskContext, SparkContext, TaskContext  # type: ignore[import-not-found]
 
 
 def describe_task(_: object) -> Iterator[dict[str, object]]:

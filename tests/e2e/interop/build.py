@@ -18,7 +18,7 @@ PROTOS = ("base", "device", "driver", "hclspec", "structs")
 
 
 def go() -> Optional[str]:
-    """The go command, or None. Debian's own lies in the path; other installations are looked for too."""
+    """The go command, or None. sudo may have removed its usual directory from PATH."""
     other = "/usr/local/go/bin/go"
     return shutil.which("go") or (other if os.access(other, os.X_OK) else None)
 
@@ -32,7 +32,7 @@ def run(*args, cwd=None, env=None):
 def build():
     tool = go()
     if not tool:
-        print("skipped: there is no Go on this machine (package golang-go)")
+        print("skipped: there is no Go on this machine")
         raise SystemExit(77)
     module = os.path.join(OUT, "module")
     shutil.rmtree(module, ignore_errors=True)

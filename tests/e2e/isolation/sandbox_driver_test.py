@@ -11,6 +11,7 @@ from typing import Any
 
 from drover import BUILD, DROVER, task, wait_for
 from require import require_program
+from toolchain import compiler_options
 from two_teams import SharedNode, Team, shared_node
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples/plugins/sandbox"
@@ -27,11 +28,9 @@ class SandboxDriver(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.dir = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        cache = Path(BUILD, "CMakeCache.txt").read_text().splitlines()
-        compiler = next(line.split("=")[1] for line in cache if line.startswith("CMAKE_CXX_COMPILER:"))
         cls.cmake("--install", BUILD, "--prefix", "prefix", "--component", "plugin-sdk")
         cls.cmake("-S", str(shutil.copytree(EXAMPLE, cls.dir / "source")), "-B", "out",
-                  f"-DCMAKE_PREFIX_PATH={cls.dir}/prefix", f"-DCMAKE_CXX_COMPILER={compiler}")
+                  f"-DCMAKE_PREFIX_PATH={cls.dir}/prefix", *compiler_options())
         cls.cmake("--build", "out")
         cls.plugin = cls.dir / "out/drover-driver-sandbox"
 

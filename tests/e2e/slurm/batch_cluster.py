@@ -9,14 +9,12 @@ import tempfile
 from pathlib import Path
 from typing import Self
 
-import linux
 from network import BRIDGE_ADDRESS, Network, run
 from require import require_isolation
 
 USER, UID, ACCOUNT = "alice", 2001, "team"
 FEATURES = {"node1": "fast,common", "node2": "large,common"}
 CPUS, MEMORY_MB, GPUS = 16, 64000, 4  # of each node
-CLONE_NEWUTS = 0x04000000
 
 
 class BatchCluster(contextlib.ExitStack):
@@ -47,7 +45,7 @@ class BatchCluster(contextlib.ExitStack):
 
     def create_hosts(self) -> None:
         os.umask(0o022)
-        linux.unshare(linux.CLONE_NEWNS | CLONE_NEWUTS)
+        os.unshare(os.CLONE_NEWNS | os.CLONE_NEWUTS)
         run("mount", "--make-rprivate", "/")
         run("hostname", "login")
         self.nodes = dict(zip(FEATURES, Network(len(FEATURES)).hosts))

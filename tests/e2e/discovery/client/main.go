@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/hashicorp/consul/api"
+	"github.com/hashicorp/consul/api/v2"
 )
 
 func show(what string, value interface{}, err error) {

@@ -2,8 +2,8 @@
 """Computes a sum on two Dask workers, each in its own job."""
 import os
 
-from dask_jobqueue import SLURMCluster  # type: ignore[import]
-from distributed import Client  # type: ignore[import]
+from dask_jobqueue import SLURMCluster  # type: ignore[import-not-found]
+from distributed import Client  # type: ignore[import-not-found]
 
 # Without explicit interfaces, Dask takes its address from the route to a public DNS server.
 with SLURMCluster(cores=1, memory="1GB", walltime="00:10:00", queue=os.environ["PARTITION"], account="team",

@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 from typing import Any
 
-import hydra  # type: ignore[import]
+import hydra  # type: ignore[import-not-found]
 
 
 def trial(config: Any) -> None:

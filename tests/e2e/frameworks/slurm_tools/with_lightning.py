@@ -5,8 +5,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-import lightning  # type: ignore[import]
-import torch  # type: ignore[import]
+import lightning  # type: ignore[import-not-found]
+import torch  # type: ignore[import-not-found]
 
 
 class Model(lightning.LightningModule):  # type: ignore[misc]

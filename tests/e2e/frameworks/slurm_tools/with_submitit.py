@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-import submitit  # type: ignore[import]
+import submitit  # type: ignore[import-not-found]
 
 
 def placement() -> tuple[int, int, int, bool]:

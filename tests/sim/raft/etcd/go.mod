@@ -1,12 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 module drover.test/raft
 
-go 1.19
+go 1.27
 
-require go.etcd.io/etcd/raft/v3 v3.5.9
+require go.etcd.io/raft/v3 v3.7.0
 
-require (
-	github.com/gogo/protobuf v1.3.2 // indirect
-	github.com/golang/protobuf v1.5.2 // indirect
-	google.golang.org/protobuf v1.26.0 // indirect
-)
+require google.golang.org/protobuf v1.36.12 // indirect

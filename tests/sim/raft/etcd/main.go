@@ -13,8 +13,8 @@ import (
 	"sort"
 	"strings"
 
-	"go.etcd.io/etcd/raft/v3"
-	"go.etcd.io/etcd/raft/v3/raftpb"
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 const electionTicks = 1000
@@ -53,7 +53,7 @@ func (s *scenario) start(who uint64) {
 func (s *scenario) flow() {
 	for moved := true; moved; {
 		moved = false
-		var messages []raftpb.Message
+		var messages []*raftpb.Message
 		for _, who := range s.ids() {
 			one := s.servers[who]
 			for one.node != nil && one.node.HasReady() {
@@ -65,7 +65,7 @@ func (s *scenario) flow() {
 				_ = one.disk.Append(ready.Entries)
 				messages = append(messages, ready.Messages...)
 				for _, entry := range ready.CommittedEntries {
-					if entry.Type == raftpb.EntryNormal && len(entry.Data) > 0 {
+					if entry.GetType() == raftpb.EntryNormal && len(entry.Data) > 0 {
 						one.commands = append(one.commands, string(entry.Data))
 					}
 				}
@@ -74,9 +74,9 @@ func (s *scenario) flow() {
 			}
 		}
 		for _, m := range messages {
-			to := s.servers[m.To]
-			asks := m.Type == raftpb.MsgPreVote || m.Type == raftpb.MsgVote
-			if to != nil && to.node != nil && !s.cut[[2]uint64{m.From, m.To}] && !(asks && s.silent[m.From]) {
+			to := s.servers[m.GetTo()]
+			asks := m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote
+			if to != nil && to.node != nil && !s.cut[[2]uint64{m.GetFrom(), m.GetTo()}] && !(asks && s.silent[m.GetFrom()]) {
 				_ = to.node.Step(m)
 			}
 		}
@@ -120,8 +120,10 @@ func (s *scenario) runCommand(words []string) {
 		}
 		for _, who := range voters {
 			disk := raft.NewMemoryStorage()
-			first := raftpb.SnapshotMetadata{Index: 1, Term: 1, ConfState: raftpb.ConfState{Voters: voters}}
-			_ = disk.ApplySnapshot(raftpb.Snapshot{Metadata: first})
+			first := &raftpb.SnapshotMetadata{
+				Index: new(uint64(1)), Term: new(uint64(1)), ConfState: &raftpb.ConfState{Voters: voters},
+			}
+			_ = disk.ApplySnapshot(&raftpb.Snapshot{Metadata: first})
 			s.servers[who] = &server{disk: disk}
 			s.start(who)
 		}

@@ -10,8 +10,8 @@ import urllib.parse
 from pathlib import Path
 from typing import Any, AsyncIterator
 
-import msgpack  # type: ignore[import]
-from grpc import StatusCode  # type: ignore[import]
+import msgpack  # type: ignore[import-not-found]
+from grpc import StatusCode  # type: ignore[import-untyped]
 from proto.plugin import driver_pb2 as pb, hclspec_pb2 as hcl, structs_pb2
 
 from task_monitor import Spec, Status

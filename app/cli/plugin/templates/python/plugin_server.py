@@ -11,8 +11,8 @@ import tempfile
 import urllib.parse
 from typing import Any
 
-import grpc  # type: ignore[import]
-from google.protobuf import descriptor_pb2  # type: ignore[import]
+import grpc  # type: ignore[import-untyped]
+from google.protobuf import descriptor_pb2  # type: ignore[import-untyped]
 from proto.plugin import base_pb2, driver_pb2, goplugin_pb2, health_pb2
 
 COOKIE = "e4327c2e01eabfd75a8a67adb114fb34a757d57eee7728d857a8cec6e91a7255"
