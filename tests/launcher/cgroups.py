@@ -58,7 +58,7 @@ class Cgroups:
         """Moves the calling process into the groups and makes them the roots of a new cgroup namespace."""
         for _, group in self.hierarchies:
             (group / "cgroup.procs").write_text("0")
-        os.unshare(os.CLONE_NEWCGROUP)
+        os.unshare(linux.CLONE_NEWCGROUP)
 
     def mount(self) -> None:
         """Mounts the namespace's hierarchies on a new sysfs, in the host's layout."""

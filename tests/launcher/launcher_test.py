@@ -100,7 +100,8 @@ class Launcher(unittest.TestCase):
 
     def test_without_privileges_a_test_runs_unisolated(self) -> None:
         for restrict, reason in ((f"mount -o remount,bind,ro {CGROUP};", "cgroups are read-only"),
-                                 ("setpriv --bounding-set -sys_admin", "the sandbox is not allowed (unshare"),
+                                 ("setpriv --bounding-set -sys_admin",
+                                  "the sandbox is not allowed (Operation not permitted"),
                                  ("setpriv --bounding-set -net_admin", "the sandbox is not allowed (Command")):
             def inner(arguments: str, exit_code: int, ci: str = "") -> str:
                 done = subprocess.run(["unshare", "--mount", "sh", "-ec", f"{restrict} {HERE}/launch.py {arguments}"],
