@@ -15,7 +15,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import sys
 import time
 from pathlib import Path
@@ -30,13 +29,9 @@ from translation_units import affected, read_units
 CLANG_TIDY = ("clang-tidy-22", "--quiet", "--header-filter=.*")
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "drover" / "clang-tidy"
 CACHE_DAYS = 30
-LLVM = Path("/usr/lib/llvm-22")
 NEW_FILE_CHECKS = "tools/clang-tidy-new-files.txt"
 NEWEST_FILE_CHECKS = "tools/clang-tidy-newest-files.txt"
-PLUGIN_SOURCE = "tools/lint_scope.cpp"
 HUGE_PAGES = "GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864"  # faster, as in ccache-launcher
-# A finding in a header that involves a system header's type, and appears only when a template is instantiated.
-PLANTED = "#include <string>\ntemplate <class T> T make() { return T('x', 3); }\nauto text = make<std::string>();\n"
 
 
 class Unit(NamedTuple):
@@ -70,10 +65,6 @@ def read_checks(path: str) -> list[str]:
     return re.sub("#.*", "", Path(ROOT, path).read_text()).split()
 
 
-def has_llvm_headers() -> bool:
-    return (LLVM / "include/clang/AST").exists() and (LLVM / "include/llvm/ADT").exists()
-
-
 def units(build: str, new: Lines, only_changed: bool) -> list[Unit]:
     """Lists the translation units that have a source with new lines, or those that changed."""
     inputs = dependencies(build)
@@ -92,7 +83,7 @@ def units(build: str, new: Lines, only_changed: bool) -> list[Unit]:
         candidates = [unit for unit in candidates if unit.sources & new.keys()]
     found = []
     for unit in candidates:
-        if "drover_pch_" in unit.output or (PLUGIN_SOURCE in unit.sources and not has_llvm_headers()):
+        if "drover_pch_" in unit.output:
             continue
         outputs = [os.path.join(build, word) for word in shlex.split(unit.command) if word.endswith((".o", ".pch"))]
         checks = strict_checks + (newest_checks if unit in newest else [])
@@ -118,22 +109,6 @@ def compilation_database(build: str) -> str:
     directory.mkdir(exist_ok=True)
     (directory / "compile_commands.json").write_text(json.dumps(entries))
     return str(directory)
-
-
-def plugin_options(build: str) -> list[str]:
-    """Returns the options that load lint_scope.cpp, if it can be built for this clang-tidy and hides no finding."""
-    if not has_llvm_headers() or not Path(shutil.which(CLANG_TIDY[0]) or "").resolve().is_relative_to(LLVM):
-        return []
-    if (built := run("ninja", "-C", build, "lint_scope")).returncode != 0:
-        sys.exit(f"lint: cannot build {PLUGIN_SOURCE}:\n{built.stdout}{built.stderr}")
-    plugin = Path(build, "tools/liblint_scope.so")
-    source = plugin.with_name("planted.cpp")
-    source.write_text('#include "planted.h"\n')
-    source.with_suffix(".h").write_text(PLANTED)
-    done = run(*CLANG_TIDY, f"--load={plugin}", f"--config-file={ROOT}/.clang-tidy", str(source), "--")
-    if "[bugprone-string-constructor]" not in done.stdout:
-        sys.exit(f"lint: with {plugin}, clang-tidy missed the finding planted in {source}\n{done.stderr}")
-    return [f"--load={plugin}"]
 
 
 def check(options: list[str], new: Lines, unit: Unit) -> list[str]:
@@ -180,7 +155,7 @@ def main() -> int:
         if entry.stat().st_mtime < time.time() - CACHE_DAYS * 86400:
             entry.unlink()
     new = new_lines(BASE)
-    options = ["-p", compilation_database(build), *plugin_options(build)]
+    options = ["-p", compilation_database(build)]
     todo = units(build, new, args.changed)
     findings: set[str] = set()
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:

@@ -66,7 +66,7 @@ class JavaTest : public DriverTest {
             std::string dir = ::mkdtemp(name);
             EXPECT_TRUE(write_file(dir + "/Main.java", kSource));
             EXPECT_EQ(run("cd " + dir +
-                          " && mkdir classes && javac -d classes Main.java && "
+                          " && mkdir classes && javac --release 17 -d classes Main.java && "
                           "jar --create --file app.jar --main-class Main -C classes ."),
                       0);
             static std::string left;

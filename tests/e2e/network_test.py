@@ -317,7 +317,7 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
         classes = os.path.join(self.agent.dir, "classes")
         with open(os.path.join(self.agent.dir, "Main.java"), "w") as f:
             f.write(JAVA)
-        run("javac", "-d", classes, os.path.join(self.agent.dir, "Main.java"))
+        run("javac", "--release", "17", "-d", classes, os.path.join(self.agent.dir, "Main.java"))
         run("chmod", "-R", "a+rX", classes)
         tasks = [task("copy", "raw_exec", "/bin/cp", ["-r", classes, "${NOMAD_ALLOC_DIR}/data/"],
                       Lifecycle={"Hook": "prestart", "Sidecar": False}),

@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Generates API objects in which every writable field of docs/reference/openapi.json has a non-zero value."""
+import json
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
-from openapi_client import DOCUMENT
-
+DOCUMENT = json.loads((Path(__file__).resolve().parents[2] / "docs/reference/openapi.json").read_text())
 SECOND = 10**9
 OMIT = object()  # as a field's value: leaves the field out
 

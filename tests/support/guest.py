@@ -20,6 +20,8 @@ import stat
 import subprocess
 import tempfile
 
+from linkage import standard_path
+
 BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(
     os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "release")
 ETC = {
@@ -133,9 +135,9 @@ class Initramfs:
         self.files[path] = (stat.S_IFREG | mode, source)
 
     def add_program(self, path, source):
-        """A program and the shared libraries it needs, these at the paths they have on this machine."""
+        """A program and the shared libraries it needs."""
         for library in needed_libraries(source):
-            self.add(library, os.path.realpath(library))
+            self.add(standard_path(library), os.path.realpath(library))
         self.add(path, source)
 
     def add_modules(self, *names):

@@ -15,6 +15,7 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
+from linkage import standard_path
 from require import require_program
 
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()]
@@ -93,7 +94,7 @@ def program(path: str, installed: str) -> Entry:
 def libraries(*programs: str) -> list[Entry]:
     listing = subprocess.check_output(["ldd", *map(require_program, programs)], text=True)
     paths = sorted(set(re.findall(r"(/\S+) \(0x", listing)))
-    return [file(path[1:], Path(path).read_bytes(), mode=0o755) for path in paths]
+    return [file(standard_path(path)[1:], Path(path).read_bytes(), mode=0o755) for path in paths]
 
 
 @functools.cache

@@ -5,14 +5,13 @@ import http.client
 import json
 import urllib.parse
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 import jsonschema  # type: ignore[import-untyped]
 
+from api_samples import DOCUMENT
 from drover import DEADLINE
 
-DOCUMENT = json.loads((Path(__file__).resolve().parents[2] / "docs/reference/openapi.json").read_text())
 OPERATIONS = {f"{method.upper()} {path}": operation
               for path, methods in DOCUMENT["paths"].items() for method, operation in methods.items()}
 WEBSOCKET_HEADERS = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",

@@ -11,6 +11,7 @@ import subprocess
 from pathlib import Path
 from typing import Any, Optional
 
+import pidfd
 from drover import DEADLINE, Failure, wait_for
 from enrolled_agent import EnrolledAgent
 from machines import Machine
@@ -34,7 +35,7 @@ class Daemon:
     def __init__(self, pid: int) -> None:
         self.pid = pid
         self.returncode: Optional[str] = None
-        self._pidfd = os.pidfd_open(pid)
+        self._pidfd = pidfd.open_process(pid)
 
     def poll(self) -> Optional[str]:
         if not self.returncode and select.select([self._pidfd], [], [], 0)[0]:
@@ -47,7 +48,7 @@ class Daemon:
 
     def send_signal(self, number: int) -> None:
         if not self.poll():
-            signal.pidfd_send_signal(self._pidfd, number)
+            pidfd.send_signal(self._pidfd, number)
 
 
 class MachineAgent(EnrolledAgent, SecureServer):

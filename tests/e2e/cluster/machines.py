@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Callable
 
 import drover
+import pidfd
 from network import Host, Network
 from require import BUILD, SOURCE, require, require_program
 
@@ -116,8 +117,8 @@ client {{ options = {{ "driver.allowlist" = "raw_exec", "driver.raw_exec.enable"
         return int((self.data / "agent.pid").read_text())
 
     def kill(self) -> None:
-        process = os.pidfd_open(self.pid())
-        signal.pidfd_send_signal(process, signal.SIGKILL)
+        process = pidfd.open_process(self.pid())
+        pidfd.send_signal(process, signal.SIGKILL)
         wait_for("the agent's exit", lambda: select.select([process], [], [], 0)[0])
         os.close(process)
 

@@ -47,7 +47,7 @@ def template(destination: str, text: str, **more: Any) -> dict[str, Any]:
 def java_shell_template() -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as directory:
         pathlib.Path(directory, "Shell.java").write_text(JAVA_SHELL)
-        subprocess.run([require_program("javac"), "Shell.java"], cwd=directory, check=True)
+        subprocess.run([require_program("javac"), "--release", "17", "Shell.java"], cwd=directory, check=True)
         encoded = base64.b64encode(pathlib.Path(directory, "Shell.class").read_bytes()).decode()
     return template("local/Shell.class", '{{ base64Decode "%s" }}' % encoded)
 

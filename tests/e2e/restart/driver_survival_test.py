@@ -128,7 +128,8 @@ plugin "docker" {{
         classes = os.path.join(cls.agent.dir, "classes")
         with open(os.path.join(cls.agent.dir, "Main.java"), "w") as f:
             f.write(JAVA)
-        subprocess.run(["javac", "-d", classes, os.path.join(cls.agent.dir, "Main.java")], check=True)
+        subprocess.run(["javac", "--release", "17", "-d", classes, os.path.join(cls.agent.dir, "Main.java")],
+                       check=True)
         subprocess.run(["chmod", "-R", "a+rX", classes], check=True)
         copy = task("copy", "raw_exec", "/bin/cp", ["-r", classes, "${NOMAD_ALLOC_DIR}/data/"],
                     Lifecycle={"Hook": "prestart", "Sidecar": False})
