@@ -7,8 +7,8 @@ if(NOT TARGET Drover::PluginSDK)
     IMPORTED_LOCATION ${drover_sdk_prefix}/lib/libdrover_plugin_sdk.a
     INTERFACE_INCLUDE_DIRECTORIES ${drover_sdk_prefix}/include
     INTERFACE_COMPILE_FEATURES cxx_std_20
-    # The SDK's values are filled in by name, {.id = x}, and what is not named is empty: no mistake, as g++ -Wextra thinks.
-    INTERFACE_COMPILE_OPTIONS "$<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-missing-field-initializers>"
+    # The SDK's values are filled in by name, {.id = x}, and what is not named is empty: no mistake, as -Wextra thinks.
+    INTERFACE_COMPILE_OPTIONS "$<$<COMPILE_LANG_AND_ID:CXX,GNU,Clang>:-Wno-missing-field-initializers>"
     INTERFACE_LINK_OPTIONS -Wl,--as-needed  # drops fmt's shared library, since the SDK contains its code
     INTERFACE_LINK_LIBRARIES
       "fmt::fmt;$<IF:$<BOOL:$<TARGET_PROPERTY:DROVER_SHARED_RUNTIME>>,drover_grpc,drover_grpc_static>;Threads::Threads")
