@@ -120,6 +120,8 @@ class Hooks(unittest.TestCase):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.job = JOB.replace("ADDRESS", f"http://127.0.0.1:{server.server_port}")
         self.vault, self.proxy = Vault(self), FakeConsulProxy(self, Consul(self))
+        self.tokens_at_start: set[str] = set()
+        self.maybe_unreceived: set[str] = set()
         self.vault.put("/v1/secret/data/api", {"data": {"key": "k-4711"}})
         self.results = self.enterContext(tempfile.TemporaryDirectory())
         os.chmod(self.results, 0o777)
@@ -166,12 +168,23 @@ plugin "mock" {{
 
     def start(self, turn: int) -> None:
         """Starts the agent so that it crashes at hook failpoint number `turn`, counting those of all hooks together."""
+        self.tokens_at_start = self.tokens()
         self.agent.start(ready=False, env={"DROVER_FAILPOINT": f"hook:{turn}"})
+
+    def tokens(self) -> set[str]:
+        return {*self.vault.token_accessors(), *self.proxy.logins}
+
+    def note_crash(self) -> None:
+        """An update can arrive during a login, unlike other failpoints. An agent that crashes then never receives the
+        token, and so cannot revoke it."""
+        if re.findall(r"(?m)^failpoint: hook \w+ (.*)", self.agent.log())[-1:] == ["updated"]:
+            self.maybe_unreceived |= self.tokens() - self.tokens_at_start
 
     def survives(self, until: Callable[[], bool]) -> bool:
         """Returns True once the condition holds, or False if the agent exits first."""
         def either() -> Optional[str]:
             if self.agent.process.poll() is not None:
+                self.note_crash()
                 return "dead"
             try:
                 return "there" if until() else None
@@ -236,7 +249,7 @@ plugin "mock" {{
             self.assertEqual(f.read(), text)
         self.agent.delete("/v1/job/all?purge=true")
         self.agent.wait_nothing_left()
-        wait_for("its tokens are no good", lambda: not self.vault.token_accessors() and not self.proxy.logins)
+        wait_for("its tokens are no good", lambda: self.tokens() <= self.maybe_unreceived)
         self.agent.kill9()
 
     def test_agent_crash_at_each_hook_failpoint(self) -> None:
