@@ -178,7 +178,7 @@ std::vector<TopologyLevel> GangPreferences::better_levels(const std::set<std::st
             if ((waived & kNvlinkDomain) == 0) *key += "\n" + nvlink_domain(node);
             return key;
         };
-        const auto limited = [&](auto accepts) {
+        const auto limited = [&](const auto& accepts) {
             levels.emplace_back([domain_of, accepts, &avoided](const model::Node& node) {
                 auto key = domain_of(node);
                 return key && accepts(*key) && !avoided.contains(node.id()) ? key : std::nullopt;

@@ -12,11 +12,11 @@ namespace {
 std::optional<std::string> careless_prefix(std::string_view fault, const ExecTarget& task, bool tty) {
     struct stat owner {};
     ::stat(("/proc/" + task.pid).c_str(), &owner);
-    const std::string nsenter = "/usr/bin/nsenter --target " + task.pid,
-                      enter = nsenter + " --mount --pid --ipc --net",
-                      setpriv = fmt::format("/usr/bin/setpriv --clear-groups --reuid {} --regid {}",
-                                            owner.st_uid, owner.st_gid),
-                      drop = setpriv + " --no-new-privs";
+    std::string nsenter = "/usr/bin/nsenter --target " + task.pid,
+                enter = nsenter + " --mount --pid --ipc --net",
+                setpriv = fmt::format("/usr/bin/setpriv --clear-groups --reuid {} --regid {}", owner.st_uid,
+                                      owner.st_gid),
+                drop = setpriv + " --no-new-privs";
     if (fault == "exec_fails") return "/bin/false";
     if (fault == "exec_on_host") return "/usr/bin/env";
     if (fault == "exec_on_host_as_user") return drop;

@@ -62,7 +62,7 @@ class MessageMutator {
 
     void set_scalar(Message& message, const Field* field) {
         using R = google::protobuf::Reflection;
-        const auto put = [&](auto set, auto add, auto value) {
+        const auto put = [&](auto set, auto add, const auto& value) {
             (message.GetReflection()->*(field->is_repeated() ? add : set))(&message, field, value);
         };
         switch (field->cpp_type()) {

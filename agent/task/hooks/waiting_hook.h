@@ -35,7 +35,7 @@ class WaitingHook : public LifecycleHook, public std::enable_shared_from_this<Wa
     template <class F>
     auto on_strand(F f) {
         return callback_on(control_.strand(), weak_from_this(),
-                           [f, run = run_](WaitingHook& self, const auto& result) {
+                           [f = std::move(f), run = run_](WaitingHook& self, const auto& result) {
                                if (run == self.run_) f(result);
                            });
     }

@@ -43,7 +43,7 @@ void register_restart_endpoints(Endpoints& e, const DutyRef<RollingRestart>& cur
     using namespace cluster;
     auto& replica = e.replica();
     e.write<TakeTurnRequest, TakeTurnResponse>(
-        "Restarts.TakeTurn", [&replica, current_restarts](auto r, auto done) {
+        "Restarts.TakeTurn", [&replica, current_restarts](const auto& r, const auto& done) {
             const auto state = replica.store.snapshot();
             if (const auto node = authenticate_node(*state, r->node_id(), r->secret_id()); !node)
                 return done(node.error());
@@ -52,17 +52,17 @@ void register_restart_endpoints(Endpoints& e, const DutyRef<RollingRestart>& cur
                 return done(make_error(Code::PermissionDenied, "allocation {} does not run on this node",
                                        r->alloc_id()));
             const auto restarts = current_restarts();
-            restarts
-                ? restarts->take(r->alloc_id(), RollingRestart::Cause::Template, std::move(done), r->waited())
-                : done(no_leader_error());
+            restarts ? restarts->take(r->alloc_id(), RollingRestart::Cause::Template, done, r->waited())
+                     : done(no_leader_error());
         });
-    e.write<RestartTurnRequest, TakeTurnResponse>("Restarts.Request", [current_restarts](auto r, auto done) {
-        const auto restarts = current_restarts();
-        restarts ? restarts->take(r->alloc_id(), RollingRestart::Cause::Operator, std::move(done))
-                 : done(no_leader_error());
-    });
+    e.write<RestartTurnRequest, TakeTurnResponse>(
+        "Restarts.Request", [current_restarts](const auto& r, const auto& done) {
+            const auto restarts = current_restarts();
+            restarts ? restarts->take(r->alloc_id(), RollingRestart::Cause::Operator, done)
+                     : done(no_leader_error());
+        });
     e.handle<RestartProgressRequest, RestartProgressResponse>(
-        "Restarts.Progress", [&replica](auto r, auto done) {
+        "Restarts.Progress", [&replica](const auto& r, const auto& done) {
             done(restart_progress(*replica.store.snapshot(), r->alloc_id(), replica.runtime.unix_now()));
         });
 }

@@ -90,7 +90,8 @@ Result<cluster::DrainPlanResponse> plan_drain(Endpoints& e, const cluster::Drain
 
 void register_drain_plan_endpoints(Endpoints& e) {
     e.handle<cluster::DrainPlanRequest, cluster::DrainPlanResponse>(
-        {"Drains.Plan", RunOn::ReadPool}, [&e](auto request, auto done) { done(plan_drain(e, *request)); });
+        {"Drains.Plan", RunOn::ReadPool},
+        [&e](const auto& request, const auto& done) { done(plan_drain(e, *request)); });
 }
 
 }  // namespace drover::server
