@@ -13,7 +13,7 @@
 //   cluster      setup_identity, setup_bootstrapped, setup_enrolled, setup_stored, setup_committed,
 //                setup_started (these kill `cluster init` or `cluster join`)
 //   migration    migrate_step (each step of `migrate node` and `migrate back`)
-//   hooks        "hook" is hit at every hook call, which it names on stderr; "hook/NAME" only for that hook
+//   hooks        hook_update at updated(), hook at all other calls; "hook/NAME" only for that hook
 #pragma once
 
 namespace drover::agent {

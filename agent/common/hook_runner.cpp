@@ -88,7 +88,8 @@ bool HookRunner::any() const {
 void HookRunner::notify(void (LifecycleHook::*method)(), const char* name) {
     for (size_t index = 0; index < hooks_.size(); ++index) {
         if (!hooks_[index]) continue;
-        failpoint("hook", entries_[index].name, name);
+        // An update arrives at any time, so it would make the numbering of the other calls vary.
+        failpoint(method == &LifecycleHook::updated ? "hook_update" : "hook", entries_[index].name, name);
         (hooks_[index].get()->*method)();
     }
 }

@@ -120,8 +120,6 @@ class Hooks(unittest.TestCase):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.job = JOB.replace("ADDRESS", f"http://127.0.0.1:{server.server_port}")
         self.vault, self.proxy = Vault(self), FakeConsulProxy(self, Consul(self))
-        self.tokens_at_start: set[str] = set()
-        self.maybe_unreceived: set[str] = set()
         self.vault.put("/v1/secret/data/api", {"data": {"key": "k-4711"}})
         self.results = self.enterContext(tempfile.TemporaryDirectory())
         os.chmod(self.results, 0o777)
@@ -166,25 +164,14 @@ plugin "mock" {{
         checks = self.agent.get(f"/v1/client/allocation/{found['front']['AllocID']}/checks") or {}
         return [check["Status"] for check in checks.values()] == ["success"]
 
-    def start(self, turn: int) -> None:
+    def start(self, turn: int, failpoint: str = "hook") -> None:
         """Starts the agent so that it crashes at hook failpoint number `turn`, counting those of all hooks together."""
-        self.tokens_at_start = self.tokens()
-        self.agent.start(ready=False, env={"DROVER_FAILPOINT": f"hook:{turn}"})
-
-    def tokens(self) -> set[str]:
-        return {*self.vault.token_accessors(), *self.proxy.logins}
-
-    def note_crash(self) -> None:
-        """An update can arrive during a login, unlike other failpoints. An agent that crashes then never receives the
-        token, and so cannot revoke it."""
-        if re.findall(r"(?m)^failpoint: hook \w+ (.*)", self.agent.log())[-1:] == ["updated"]:
-            self.maybe_unreceived |= self.tokens() - self.tokens_at_start
+        self.agent.start(ready=False, env={"DROVER_FAILPOINT": f"{failpoint}:{turn}"})
 
     def survives(self, until: Callable[[], bool]) -> bool:
         """Returns True once the condition holds, or False if the agent exits first."""
         def either() -> Optional[str]:
             if self.agent.process.poll() is not None:
-                self.note_crash()
                 return "dead"
             try:
                 return "there" if until() else None
@@ -195,11 +182,11 @@ plugin "mock" {{
         except Failure as failure:
             raise Failure(f"{failure}\n{self.agent.log()[-5000:]}") from None
 
-    def walk(self, until: Callable[[], bool]) -> int:
+    def walk(self, until: Callable[[], bool], failpoint: str = "hook") -> int:
         """Starts the agent repeatedly, making it crash at its first failpoint, then at its second, and so on. Stops
         when `until` holds before the crash, and returns the failpoint number of that last run."""
         for turn in range(1, 200):
-            self.start(turn)
+            self.start(turn, failpoint)
             if self.survives(until):
                 self.agent.kill9()
                 return turn
@@ -211,26 +198,6 @@ plugin "mock" {{
 
     def runs(self, tag: str) -> bool:
         return self.survives(lambda: self.begin(tag)) and self.survives(lambda: self.registered(tag))
-
-    def die_in_an_update(self, turn: int) -> str:
-        """Crashes the agent while it applies a job update, and returns that update's tag. `turn` is the failpoint
-        number to try first. It may need adjusting, since the job's services can be registered before the agent's
-        recovery has passed its last failpoint."""
-        tag = "first"
-        for attempt in range(50):
-            self.start(turn)
-            before, tag = tag, f"change-{attempt}"
-            survived = self.survives(lambda: self.registered(before)) and self.runs(tag)
-            if re.search(r"(?m)^failpoint: hook \w+ updated", self.agent.log()):
-                self.agent.process.wait()
-                return tag
-            turn += -1 if survived else 1
-            if self.agent.process.poll() is None:
-                self.agent.kill9()
-            self.agent.start()
-            self.assertTrue(self.runs(tag))
-            self.agent.kill9()
-        raise Failure("no agent has died in an update")
 
     def stop(self) -> bool:
         return bool(self.agent.delete("/v1/job/all"))
@@ -249,7 +216,7 @@ plugin "mock" {{
             self.assertEqual(f.read(), text)
         self.agent.delete("/v1/job/all?purge=true")
         self.agent.wait_nothing_left()
-        wait_for("its tokens are no good", lambda: self.tokens() <= self.maybe_unreceived)
+        wait_for("its tokens are no good", lambda: not self.vault.token_accessors() and not self.proxy.logins)
         self.agent.kill9()
 
     def test_agent_crash_at_each_hook_failpoint(self) -> None:
@@ -262,9 +229,9 @@ plugin "mock" {{
         self.start(1)
         self.assertFalse(self.runs("first"))
         began = self.walk(lambda: self.registered("first"))
-        taken_over = self.walk(lambda: self.registered("first"))
-        changed = self.die_in_an_update(taken_over)
-        self.walk(lambda: self.registered(changed))
+        self.walk(lambda: self.registered("first"))
+        self.walk(lambda: self.begin("changed") and self.registered("changed"), "hook_update")
+        self.walk(lambda: self.registered("changed"))
         agent.start()
         self.assertEqual([a["TaskStates"]["t"]["Restarts"] for a in agent.allocs("all")], [0])
         self.stop()
@@ -293,7 +260,8 @@ plugin "mock" {{
         hooks -= {"connect", "transparent_proxy"}  # covered by tests/e2e/mesh_test.py
         hooks -= {"adoption"}  # covered by tests/e2e/migrate, since it needs Nomad
         hooks -= {"init", "usage"}  # covered by tests/e2e/run_init_test.py, since they need a batch job
-        walked = re.findall(r"(?m)^failpoint: hook (\w+) (.*)", agent.log())
+        hooks -= {"gang_port"}  # covered by tests/e2e/cluster/node_conditions_test.py, since it needs a gang
+        walked = re.findall(r"(?m)^failpoint: hook\w* (\w+) (.*)", agent.log())
         self.assertEqual({hook for hook, _ in walked}, hooks, "the job has to use every hook")
         turns = {"before prestart", "after prestart", "check", "running", "updated", "before_kill", "exited", "stop"}
         self.assertLessEqual(turns, {turn for _, turn in walked})
