@@ -14,11 +14,12 @@ from typing import Any
 
 import jsonschema  # type: ignore[import-untyped]
 
+from api_samples import DOCUMENT
 from drover import BUILD, job, task, wait_for
 from enrollment import new_ca, new_machine
 from image_builder import Image, file
 from oidc import Provider
-from openapi_client import DOCUMENT, OPERATIONS, OpenApiClient, schema_errors
+from openapi_client import OPERATIONS, OpenApiClient, schema_errors
 from require import require
 from storage import Storage
 from token_agent import TokenAgent

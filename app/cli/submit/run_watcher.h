@@ -75,7 +75,7 @@ class RunWatcher {
     std::set<std::string> announced_nodes_, announced_warnings_;
     std::set<std::string> reported_allocs_;
     std::set<std::pair<std::string, int64_t>> reported_events_;  // an allocation and the time of its event
-    std::optional<model::Job> job_;                             // read at the first interruption
+    std::optional<model::Job> job_;                              // read at the first interruption
 };
 
 }  // namespace drover::cli
