@@ -127,6 +127,18 @@ class Doctor(unittest.TestCase):
                     program=agent.dir + "/build/bin/drover")
         self.assertEqual(processes(), before)
 
+    def test_a_volume_that_only_the_agent_cannot_use_is_reported(self) -> None:
+        agent = self.agent()
+        volume = Path(agent.dir, "mount/data")
+        volume.mkdir(parents=True)
+        append(agent, f'client {{\nhost_volume "data" {{ path = "{volume}" }}\n}}')
+        agent.host = types.SimpleNamespace(enter=with_mounts(""))
+        agent.start()
+        self.doctor(agent, 0, r'\w+ volumes "data" is on')
+        subprocess.check_call(["nsenter", f"-t{agent.process.pid}", "-m", "mount", "-ttmpfs", "tmpfs", volume.parent])
+        wait_for("the condition", lambda: "volume-unavailable" in agent.cli("health", ok=False).stdout, every=0.2)
+        self.doctor(agent, 0, 'warning volumes "data" is unavailable')
+
     def test_external_plugins_and_state_directories_are_not_used(self) -> None:
         agent = self.agent()
         plugin = Path(agent.data_dir, "plugins", "drover-driver-mine")

@@ -32,45 +32,62 @@ Result<model::Node> read_registered_node(const Host& host, const std::string& st
     return node;
 }
 
-// Reports the running agent's conditions. Without one, reports those that `fingerprinted` and a trial show.
-void check_conditions(const Host& host, AgentState agent, const model::Node& fingerprinted, Report& report) {
-    using Kind = model::ConditionKind;
+// Returns the running agent's conditions. Without one, returns those that `fingerprinted` and a trial show.
+model::NodeConditions read_conditions(const Host& host, AgentState agent, const model::Node& fingerprinted) {
     auto client = host.config.client();
     agent::complete_directories(client, host.config.data_dir());
     const bool runs = agent == AgentState::Healthy || agent == AgentState::Unhealthy;
-    const auto registered = runs ? read_registered_node(host, client.state_dir()) : Error();
-    auto conditions = model::conditions_of(registered ? *registered : fingerprinted);
-    if (!registered)
-        if (auto fault = agent::try_writing({client.state_dir(), client.alloc_dir()}); !fault.empty())
-            conditions.push_back({Kind::StateUnwritable, "", std::move(fault)});
-    // Other checks find these without an agent, and know more about their remedies.
-    std::erase_if(conditions, [](const model::NodeCondition& one) {
-        return one.kind == Kind::DiskPressure || one.kind == Kind::VolumeUnavailable ||
-               one.kind == Kind::CdiMissing;
-    });
-    for (const auto& condition : conditions)
-        report.problem(
-            condition.rule().withheld == model::Withheld::Everything ? Severity::Error : Severity::Warning,
-            "node", fmt::format("{}: {}", condition.rule().name, model::describe(condition)),
-            "The condition ends with its cause. See docs/operating/health.md.");
-    if (host.root && fingerprinted.attributes().contains("cpu.frequency.guessed") &&
-        client.cpu_total_compute() == 0)
-        report.note("node",
-                    "the cores' speed is unknown, so each counts as 1000 MHz; set client.cpu_total_compute");
+    if (const auto registered = runs ? read_registered_node(host, client.state_dir()) : Error())
+        return model::conditions_of(*registered);
+    auto conditions = model::conditions_of(fingerprinted);
+    if (auto fault = agent::try_writing({client.state_dir(), client.alloc_dir()}); !fault.empty())
+        conditions.push_back({model::ConditionKind::StateUnwritable, "", std::move(fault)});
+    return conditions;
 }
 
-void check_node(const Host& host, AgentState agent, Report& report) {
+void report_condition(const model::NodeCondition& condition, Report& report) {
+    using Kind = model::ConditionKind;
+    // The checks `disk`, `volumes` and `devices` report these, and know more about their remedies.
+    if (condition.kind == Kind::DiskPressure || condition.kind == Kind::VolumeUnavailable ||
+        condition.kind == Kind::CdiMissing)
+        return;
+    report.problem(
+        condition.rule().withheld == model::Withheld::Everything ? Severity::Error : Severity::Warning,
+        "node", fmt::format("{}: {}", condition.rule().name, model::describe(condition)),
+        "The condition ends with its cause. See docs/operating/health.md.");
+}
+
+// Returns the node's conditions.
+model::NodeConditions check_node(const Host& host, AgentState agent, Report& report) {
     auto config = host.config;
     // These detectors run external programs, or are covered by the network checks.
     (*config.mutable_client()->mutable_options())["fingerprint.denylist"] +=
         ",bridge,plugins_cni,secrets_plugins,host_volume_plugins";
     const auto node = fingerprint::node_from(config, config.data_dir(), fingerprint::Clouds::Skip);
-    if (node) return host.configured ? check_conditions(host, agent, **node, report) : void();
-    if (host.lacks_permission(node.error())) return report.needs_root("config", node.error().message());
-    report.problem(Severity::Error, "config", node.error().message(), "Adapt the client block to this host.");
+    if (!node && host.lacks_permission(node.error()))
+        report.needs_root("config", node.error().message());
+    else if (!node)
+        report.problem(Severity::Error, "config", node.error().message(),
+                       "Adapt the client block to this host.");
+    if (!node || !host.configured) return {};
+    auto conditions = read_conditions(host, agent, **node);
+    for (const auto& condition : conditions) report_condition(condition, report);
+    if (host.root && (*node)->attributes().contains("cpu.frequency.guessed") &&
+        config.client().cpu_total_compute() == 0)
+        report.note("node",
+                    "the cores' speed is unknown, so each counts as 1000 MHz; set client.cpu_total_compute");
+    return conditions;
 }
 
-void check_volumes(const Host& host, Report& report) {
+// The agent also knows of faults that only a task's start shows, such as an automount that fails.
+std::string reported_fault(const model::NodeConditions& conditions, const std::string& volume) {
+    for (const auto& condition : conditions)
+        if (condition.kind == model::ConditionKind::VolumeUnavailable && condition.subject == volume)
+            return condition.reason;
+    return "";
+}
+
+void check_volumes(const Host& host, const model::NodeConditions& conditions, Report& report) {
     auto client = host.config.client();
     agent::complete_directories(client, host.config.data_dir());
     auto states = agent::load_volume_states(client.state_dir()).value_or(agent::VolumeStates());
@@ -86,9 +103,11 @@ void check_volumes(const Host& host, Report& report) {
     for (const auto& volume : client.host_volume()) {
         const auto& found = probed.at(volume.path());
         const auto& state = states.at(volume.name());
+        auto fault = agent::judge_volume(volume.name(), state, found, node_id);
+        if (fault.empty()) fault = reported_fault(conditions, volume.name());
         if (!found && host.lacks_permission(found.error()))
             report.needs_root("volumes", found.error().message());
-        else if (const auto fault = agent::judge_volume(volume.name(), state, found, node_id); !fault.empty())
+        else if (!fault.empty())
             report.problem(Severity::Warning, "volumes",
                            fmt::format("{:?} is unavailable: {}", volume.name(), fault),
                            "Check its disk or file server. The node offers it again by itself.");
@@ -183,8 +202,7 @@ void check_cni(const Host& host, Report& report) {
 void check_client(const Host& host, AgentState agent, Report& report) {
     if (const auto missing = fingerprint::missing_for_restricted(); host.root && !missing.empty())
         report.note("isolation", "level restricted needs " + missing);
-    check_node(host, agent, report);
-    check_volumes(host, report);
+    check_volumes(host, check_node(host, agent, report), report);
     check_cni(host, report);
     const auto probe = probe_plugins(host, report);
     if (!probe)
