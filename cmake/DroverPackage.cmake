@@ -49,7 +49,8 @@ add_dependencies(drover_product drover-glibc-compat)
 install(TARGETS drover-glibc-compat LIBRARY DESTINATION lib/drover COMPONENT libraries EXCLUDE_FROM_ALL)
 install(CODE "execute_process(COMMAND \"${packaging}/bundle_libraries.py\" drover \"${CMAKE_SYSROOT}/\"
   \"${CMAKE_LIBRARY_ARCHITECTURE}\" \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\" ${static_libraries}
-  --gcc \"${gcc_directory}\" COMMAND_ERROR_IS_FATAL ANY)" COMPONENT libraries EXCLUDE_FROM_ALL)
+  --gcc \"${gcc_directory}\" --strip \"${CMAKE_STRIP}\" COMMAND_ERROR_IS_FATAL ANY)"
+  COMPONENT libraries EXCLUDE_FROM_ALL)
 
 # The archive's files belong to root, whoever builds it, because tar restores owners when root unpacks it.
 set(archive drover-${PROJECT_VERSION}-linux-${CMAKE_SYSTEM_PROCESSOR})

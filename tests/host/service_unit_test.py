@@ -32,6 +32,7 @@ class ServiceUnit(unittest.TestCase):
     def test_from_installation_to_shutdown(self) -> None:
         with Machine() as self.machine:
             install(self.machine)
+            self.assertEqual(self.machine.run("grep -lF .debug_info /usr/lib/drover/*.so* || true"), "")
             self.cluster = Cluster(self.machine)
             for step in (self.check_order, self.submit, self.restart, self.upgrade, self.kill, self.reload,
                          self.stop_and_start, self.break_config, self.stop_job, self.remove_and_purge,

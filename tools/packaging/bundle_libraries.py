@@ -80,6 +80,7 @@ def main() -> None:
     parser.add_argument("prefix", type=Path)
     parser.add_argument("static_libraries", type=Path, nargs="*")
     parser.add_argument("--gcc", type=Path, help="the directory of the compiler's libstdc++.a")
+    parser.add_argument("--strip", default="strip", help="the toolchain's strip program")
     args = parser.parse_args()
     os.umask(0o022)
     if args.product == "sdk":  # it has only static libraries
@@ -88,6 +89,8 @@ def main() -> None:
     libraries = shared_libraries(args.prefix, [args.gcc, args.sysroot / "usr/lib" / args.triplet])
     for library in libraries:
         copy = shutil.copyfile(library, args.prefix / "lib/drover" / library.name)
+        if library.parent == args.gcc:  # unlike a package's libraries, these have their debug information
+            output(args.strip, "--strip-unneeded", copy)
         add_fallback(copy, copy.with_name("libdrover-glibc-compat.so"))
     notices = args.prefix / "share/doc/drover/notices"
     packaged = [library for library in libraries if library.parent != args.gcc]
