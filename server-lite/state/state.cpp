@@ -37,17 +37,16 @@ void count_hardware(NodeUsage& usage, const model::Allocation& alloc, int by) {
             cpu.has_memory_node() &&
             (usage.bound_memory_mb[cpu.memory_node()] += by * task.memory().memory_mb()) <= 0)
             usage.bound_memory_mb.erase(cpu.memory_node());
-        for (const auto& given : task.devices())
+        for (const auto& given : task.devices()) {
+            const auto prefix = model::group_name(given) + '/';
             for (int i = 0; i < given.device_ids_size(); ++i) {
-                const auto held = usage.devices
-                                      .try_emplace(fmt::format("{}/{}/{}/{}", given.vendor(), given.type(),
-                                                               given.name(), given.device_ids(i)))
-                                      .first;
+                const auto held = usage.devices.try_emplace(prefix + given.device_ids(i)).first;
                 if (auto& identity = held->second.identity; !identity)
                     identity = std::make_shared<const model::DeviceIdentity>(model::identity_of(given, i));
                 if (device_parts(given.share()) < kDeviceParts) count_tenant(held->second, alloc, by);
                 if ((held->second.parts += by * device_parts(given.share())) <= 0) usage.devices.erase(held);
             }
+        }
     }
 }
 

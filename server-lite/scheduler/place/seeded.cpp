@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/place/seeded.h"
 
-#include "base/strings.h"
-
 namespace drover::server {
 
 uint64_t Seeded::next() {
@@ -14,8 +12,15 @@ uint64_t Seeded::next() {
 
 std::string Seeded::uuid() {
     const uint64_t a = (next() & ~0xf000ull) | 0x4000, b = (next() & ~(3ull << 62)) | (2ull << 62);
-    return fmt::format("{:08x}-{:04x}-{:04x}-{:04x}-{:012x}", a >> 32, (a >> 16) & 0xffff, a & 0xffff,
-                       b >> 48, b & 0xffffffffffffull);
+    // With fmt::format, this would be a twentieth of a placement's cost.
+    std::string text = "00000000-0000-0000-0000-000000000000";
+    auto digit = text.begin();
+    for (const uint64_t half : {a, b})
+        for (int shift = 60; shift >= 0; shift -= 4) {
+            if (*digit == '-') ++digit;
+            *digit++ = "0123456789abcdef"[(half >> shift) & 0xf];
+        }
+    return text;
 }
 
 }  // namespace drover::server
