@@ -8,10 +8,11 @@ import tempfile
 from pathlib import Path
 
 from drover import wait_for
-from harness import Options, Results, Table, bench_program, percent_of_core, pss_kib, repeat, running_agent, spread
+from harness import Options, Results, Table, bench_program, compare, percent_of_core, pss_kib, repeat, running_agent
 from servers import Server
 
 CLIENTS = 10_000
+SCHEDULER_BENCH = "drover-bench-scheduler"
 SCHEDULER_ARGUMENTS = ("--nodes 100", "--nodes 1000", "--nodes 10000", "--nodes 50000",
                        "--nodes 10000 --algorithm spread", "--nodes 1000 --spread rack", "--nodes 1000 --gpus 2",
                        "--nodes 1000 --count 10000 --groups 10", "--nodes 1000 --count 10000 --groups 1000",
@@ -19,7 +20,7 @@ SCHEDULER_ARGUMENTS = ("--nodes 100", "--nodes 1000", "--nodes 10000", "--nodes 
 
 
 def run(program: str, arguments: str, pattern: str) -> list[float]:
-    """Runs a program of bench/, and returns the numbers that the pattern captures in its last line."""
+    """Runs a program of bench/ or at an absolute path. Returns the numbers that the pattern finds in its last line."""
     line = subprocess.check_output([bench_program(program), *arguments.split()], text=True).splitlines()[-1]
     match = re.search(pattern, line)
     assert match, line
@@ -89,8 +90,15 @@ def scale(options: Options) -> Table:
     yield from repeat(unblock_job, options.rounds)
 
 
+def placement_rates(program: str) -> Results:
+    return {f"`{arguments}`": run(program, arguments, r"(\d+)/s")[0] for arguments in SCHEDULER_ARGUMENTS}
+
+
 def scheduler(options: Options) -> Table:
-    yield "`drover-bench-scheduler` arguments", "placements per second"
-    for arguments in SCHEDULER_ARGUMENTS:
-        yield f"`{arguments}`", spread([run("drover-bench-scheduler", arguments, r"(\d+)/s")[0]
-                                        for _ in range(options.rounds)])
+    if options.peer_is_nomad:
+        yield "`drover-bench-scheduler` arguments", "placements per second"
+        yield from repeat(lambda: placement_rates(SCHEDULER_BENCH), options.rounds)
+        return
+    theirs = str(Path(options.peer).parents[1] / "bench" / SCHEDULER_BENCH)
+    yield options.comparison_header()
+    yield from compare(placement_rates, (SCHEDULER_BENCH, theirs), options.rounds)

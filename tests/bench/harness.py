@@ -125,15 +125,16 @@ def machine_cpu_seconds() -> float:
     return (user + nice + system + irq + softirq) / TICKS_PER_SECOND - time.process_time()
 
 
+def own_cpu_seconds(pids: Iterable[int]) -> float:
+    """Returns the exact CPU time of the processes, without their children's. Ticks are too coarse for idle ones."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)  # the clock IDs of clock_getcpuclockid(3)
+
+
 def percent_of_core(pids: Sequence[int], seconds: float) -> float:
     """Returns the CPU use of the processes over the coming period."""
-    def nanoseconds() -> int:
-        # The clock IDs are those of clock_getcpuclockid(3). Ticks are too coarse for idle processes.
-        return sum(time.clock_gettime_ns(~pid << 3 | 2) for pid in pids)
-
-    before = nanoseconds()
+    before = own_cpu_seconds(pids)
     time.sleep(seconds)
-    return (nanoseconds() - before) / 1e7 / seconds
+    return (own_cpu_seconds(pids) - before) * 100 / seconds
 
 
 def wait_until_idle(agent: Agent) -> None:

@@ -33,6 +33,7 @@ from require import BUILD, require_program  # noqa: E402
 TABLES: dict[str, Callable[[Options], Table]] = {
     "headline": task_cost.tasks,
     "agent": task_cost.agent_overhead,
+    "idle": task_cost.idle,
     "logs": task_cost.logs,
     "features": feature_cost.features,
     "plugins": feature_cost.plugins,
@@ -114,7 +115,7 @@ def main() -> int:
     if args.in_sandbox:
         measure(args.tables[0], Options(peer, args.rounds))
         return 0
-    names = args.tables or list(TABLES)
+    names = args.tables or [name for name in TABLES if name != "idle" or args.against]  # no page has that table
     if not args.tables and not os.environ.get("DROVER_TRACES"):
         print(f"Skipping {', '.join(TRACE_TABLES)}, because DROVER_TRACES is not set.")
         names = [name for name in names if name not in TRACE_TABLES]

@@ -1,19 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares the overhead of the agent, of raw_exec tasks and of log collection with the peer's."""
+import contextlib
 import os
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import median
+from typing import Sequence
 
-from drover import Agent, job, task, wait_for
-from harness import (Options, Results, Table, bench_program, compare, cpu_seconds, kernel_kib, machine_cpu_seconds,
-                     percent_of_core, pss_kib, relocated_kib, running_agent, seconds_until, stopped_agent,
-                     wait_until_idle)
+from drover import Agent, job, stat_fields, task, wait_for
+from harness import (TICKS_PER_SECOND, Options, Results, Table, bench_program, compare, comparison_row, cpu_seconds,
+                     kernel_kib, machine_cpu_seconds, own_cpu_seconds, percent_of_core, pss_kib, relocated_kib,
+                     running_agent, seconds_until, stopped_agent, wait_until_idle)
 
 SERVICES, BATCH_TASKS, LOAD_TASKS = 20, 200, 100
 SETTLE_SECONDS = 15  # idle threads have exited by then, and new allocations count as healthy
+IDLE_SECONDS = 120  # several rounds of the node's self-tests
 SUPERVISORS = r"drover-shim|/\.shim|nomad (executor|logmon)"
 LOG_COLLECTORS = r"drover-logd|nomad logmon"
 GIB = 1 << 30
@@ -111,6 +114,27 @@ def agent_overhead(options: Options) -> Table:
     yield options.comparison_header()
     yield from compare(measure_start, options.programs, 3 * options.rounds)
     yield from compare(measure_agent, options.programs, options.rounds)
+
+
+def idle_cpu(programs: Sequence[str]) -> list[float]:
+    """Returns each agent's CPU use without tasks, in percent of a core. The agents run at the same time."""
+    def seconds(pids: Sequence[int]) -> float:
+        children = sum(int(ticks) for pid in pids for ticks in (stat_fields(pid) or [])[13:15]) / TICKS_PER_SECOND
+        return children + own_cpu_seconds(pids)
+
+    with contextlib.ExitStack() as stack:
+        agents = [stack.enter_context(running_agent(program)) for program in programs]
+        time.sleep(SETTLE_SECONDS)
+        groups = [[agent.process.pid, *agent.processes()] for agent in agents]
+        before = [seconds(pids) for pids in groups]
+        time.sleep(IDLE_SECONDS)
+        return [(seconds(pids) - start) * 100 / IDLE_SECONDS for pids, start in zip(groups, before)]
+
+
+def idle(options: Options) -> Table:
+    yield options.comparison_header()
+    yield comparison_row("CPU use without tasks, % of a core",
+                         [idle_cpu(options.programs) for _ in range(options.rounds)])
 
 
 def measure_logs(program: str) -> Results:
