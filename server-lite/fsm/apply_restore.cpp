@@ -42,9 +42,11 @@ void list_kept_allocs(const State& state, const model::NodeInventory& inventory,
         kept.set_job_id(alloc.job_id());
         kept.set_name(alloc.name());
         kept.set_create_index(alloc.create_index());
-        // A canary runs beside the allocation that has the data.
-        kept.set_sticky_data(held.sticky_data() && !alloc.deployment_status().canary());
-        kept.set_replaced(!alloc.next_allocation().empty());
+        // A canary runs beside the allocation that has the data, and that is its index's last successor.
+        const bool is_canary = alloc.deployment_status().canary();
+        kept.set_sticky_data(held.sticky_data() && !is_canary);
+        kept.set_replaced(!alloc.next_allocation().empty() ||
+                          (is_canary && has(state, Feature::KeptEndings)));
         kept.set_ended(has(state, Feature::KeptEndings) && model::terminal(alloc));
     }
     std::erase_if(all, [&](const auto& kept) { return state.alloc(kept.id()) != nullptr; });

@@ -13,10 +13,22 @@ namespace {
 
 constexpr int64_t kNoStopLimit = INT64_MAX;
 
-int64_t stop_limit(const model::Job& job, const model::TaskGroup& group, StopOperation::Kind kind) {
-    // Such a gang is a single replica.
-    if (model::runs_to_completion(job.type()) || model::recovers_together(job, group.name()))
-        return kNoStopLimit;
+// A gang that recovers together is a single replica. Until an update has made it one, its allocations serve
+// separately.
+bool stops_as_one(const State& state, const model::Job& job, const model::TaskGroup& group,
+                  StopOperation::Kind kind) {
+    if (!model::recovers_together(job, group.name())) return false;
+    const auto is_separate = [&](const AllocPtr& record) {
+        return !record->brief.terminal() && record->alloc.task_group() == group.name() &&
+               !model::recovers_together(*record->job, group.name());
+    };
+    return kind == StopOperation::Update ||
+           std::ranges::none_of(state.job_allocs(job.namespace_(), job.id()), is_separate);
+}
+
+int64_t stop_limit(const State& state, const model::Job& job, const model::TaskGroup& group,
+                   StopOperation::Kind kind) {
+    if (model::runs_to_completion(job.type()) || stops_as_one(state, job, group, kind)) return kNoStopLimit;
     if (kind == StopOperation::Drain)
         return group.has_migrate() ? group.migrate().max_parallel() : kNoStopLimit;
     if (group.update().max_parallel() > 0) return group.update().max_parallel();
@@ -71,7 +83,7 @@ std::string describe(const StopRefusal& refusal) {
 
 StopBudget::StopBudget(const State& state, const model::Job& job, const model::TaskGroup& group,
                        StopOperation operation, const std::set<std::string_view>& leaving)
-    : state_(state), operation_(operation), limit_(stop_limit(job, group, operation.kind)) {
+    : state_(state), operation_(operation), limit_(stop_limit(state, job, group, operation.kind)) {
     if (limit_ == kNoStopLimit) return;
     auto replicas = replicas_of(state, job, group);
     std::erase_if(replicas, [&](const auto& one) { return leaving.contains(one.record->brief.id); });

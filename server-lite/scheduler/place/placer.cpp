@@ -86,14 +86,12 @@ std::optional<PlaceOption> Placer::select_node(const PlaceRequest& request, mode
     return selector_->select(request, view(*request.group), metric);
 }
 
-// Overrides reservations if that makes the eviction cheaper, and they would lose the capacity anyway: to this
-// option, or to the replacement of a replica that it evicts.
+// Overrides reservations if that makes the eviction cheaper. A reservation only waits longer, whereas these
+// victims would lose their work or stop serving.
 void Placer::spare_costly_victims(const PlaceRequest& request, PlaceOption& option,
                                   model::AllocationMetric& metric) {
     const WorkKind cost = costliest_victim(option);
-    if (cost == WorkKind::Requeueable) return;
-    const bool takes_reserved = cost == WorkKind::Service || nodes_->find(option.node->id())->reserved();
-    if (!takes_reserved || !reserved_->override_for(request)) return;
+    if (cost == WorkKind::Requeueable || !reserved_->override_for(request)) return;
     model::AllocationMetric again;
     auto other = select_node(request, again);
     if (!other || costliest_victim(*other) >= cost || quota_->claim(request, *other).empty())

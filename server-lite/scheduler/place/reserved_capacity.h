@@ -22,8 +22,8 @@ class ReservedCapacity {
     void respect(const Reservations& reservations, RunWindow window);
     // Adds the reservations to the nodes that lack them, or whose share is outdated. Ends an override.
     void withhold();
-    // Undoes withhold() and returns true if the request can claim the guarantee on a reserved node. Nodes
-    // stay reserved for a job of the same quota that holds the guarantee, because it has the earlier claim.
+    // Undoes withhold() and returns true if the request can claim the guarantee on a reserved node. The
+    // reservation of a job that holds the same quota's guarantee stays, because it has the earlier claim.
     bool override_for(const PlaceRequest& request);
     bool is_overridden() const { return overridden_; }
     // Returns true if the job's own stops have changed a reserved node since withhold().
@@ -35,6 +35,9 @@ class ReservedCapacity {
     void mark_outdated(size_t at);
 
  private:
+    std::set<std::string> gone_allocs() const;
+    void add_to(CandidateNode& node, const Reservations& on_node, const std::set<std::string>& gone);
+
     const State& state_;
     CandidateNodes& nodes_;
     Ranker& ranker_;
@@ -43,7 +46,9 @@ class ReservedCapacity {
     RunWindow window_;
     // The usage of reserved nodes without their reservations. Stored only if withhold() may be undone.
     std::map<size_t, NodeUsage> real_usage_;
-    std::set<size_t> outdated_, held_by_team_;
+    // The nodes with a reservation that an override would lift, each with the reservations that would stay.
+    std::map<size_t, Reservations> overridable_;
+    std::set<size_t> outdated_;
     std::set<std::string> stopped_;  // allocation IDs
     bool overridden_ = false;
 };

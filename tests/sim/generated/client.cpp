@@ -109,9 +109,12 @@ bool Client::kill_agent() {
                 for (auto& process : ledger.attempts.at(id).processes)
                     process.told_to_stop |= process.running && process.task == task;
     if (last_written_) {
-        // An end that is neither stored nor reported is unknown.
-        for (const auto& [id, runner] : runners)
-            runner->attempt.repeat_allowed |= runner->attempt.reported_at == 0;
+        // An end that is neither stored nor reported is unknown, and so is the signal that caused it.
+        for (const auto& [id, runner] : runners) {
+            if (runner->attempt.reported_at != 0) continue;
+            runner->attempt.repeat_allowed = true;
+            runner->attempt.stop_forgotten = true;
+        }
         store = *std::exchange(last_written_, std::nullopt);
         model::remove_conditions(node_, model::ConditionKind::StateUnwritable);
     }

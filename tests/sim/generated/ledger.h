@@ -34,12 +34,14 @@ struct Attempt {
     std::shared_ptr<const model::Allocation> alloc;  // as its client last received it; null before that
     std::deque<Process> processes;
 
-    bool stop_known = false;   // its client has received a stop
-    bool unreachable = false;  // the servers gave up its node before they knew of its end
-    bool node_failed = false;  // its node had any fault
-    bool agent_down = false;   // its tasks ran without an agent
-    bool released = false;     // an operator or a restore gave it up
-    bool abandoned = false;    // likewise, but not merely by a stop or a drain
+    bool stop_known = false;      // its client has received a stop
+    bool unreachable = false;     // the servers gave up its node before they knew of its end
+    bool node_failed = false;     // its node had any fault
+    bool agent_down = false;      // its tasks ran without an agent
+    bool released = false;        // an operator or a restore gave it up
+    bool abandoned = false;       // likewise, but not merely by a stop or a drain
+    bool collected = false;       // the servers had removed it when a restore brought it back
+    bool stop_forgotten = false;  // its agent died with a broken disk, before it could report the end
     bool stop_allowed = false, repeat_allowed = false;
     bool has_disk = false, inherited_disk = false;
     int64_t reported_at = 0;  // when the servers stored its end

@@ -116,7 +116,8 @@ void Runner::perform(const agent::AllocAction& action) {
         const bool cut_short =
             poststop != tasks_.end() && std::ranges::count(poststop->second.machine.record().state().events(),
                                                            "Stop Cut Short", &model::TaskEvent::type) > 0;
-        client_.ledger.end(attempt, cut_short || !attempt.has_disk || attempt.setup_failed);
+        client_.ledger.end(attempt,
+                           cut_short || !attempt.has_disk || attempt.setup_failed || attempt.collected);
         run_node_check();
         reply(alloc_event::HooksStopped{});
     } else if (const auto* send = std::get_if<SendToTask>(&action)) {

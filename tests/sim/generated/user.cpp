@@ -395,6 +395,8 @@ bool User::change_servers(const Step& step) {
 bool User::restore() {
     const auto before = cluster_.state();
     const uint64_t at = next_index();
+    for (auto& [id, attempt] : ledger_.attempts)
+        attempt.collected |= snapshot_->alloc(id) && !before->alloc(id);
     for (auto& [id, intent] : ledger_.intents) {
         const auto saved = snapshot_->job(namespace_of(id), id), current = before->job(namespace_of(id), id);
         intent.held_since.clear();
