@@ -26,6 +26,27 @@ Verdict check_environment(Bench& bench) {
     });
 }
 
+Verdict check_plugin_environment(Bench& bench) {
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    ProbeRun run(bench, sample);
+    const Verdict started = run.start_with_probe();
+    return started.outcome == Outcome::Pass ? has_no_plugin_variables(run.seen(), run.seen().task) : started;
+}
+
+Verdict check_arguments(Bench& bench) {
+    // A shell that interpreted this would change it, whichever quotes are around it, and run nothing else.
+    const std::string argument = R"(two  words 'single' "double" $HOME)";
+    DROVER_TRY(SampleTask sample, SampleTask::create(bench));
+    if (!sample.replace_sleep_argument(argument))
+        return skipped("the running task's config has no list of arguments that ends with sleep's duration");
+    return judge_report(bench, sample, {}, [&](const ProbeReport& report) {
+        if (report.value(probe::kArgument, argument)) return Verdict();
+        const StringMap& found = report[probe::kArgument];
+        return failed("expected the argument {:?} unchanged, found {:?}; pass it to no shell, or escape it",
+                      argument, found.empty() ? "" : found.begin()->first);
+    });
+}
+
 template <int Descriptor>
 Verdict check_output_stream(Bench& bench) {
     constexpr bool kStdout = Descriptor == STDOUT_FILENO;
@@ -118,6 +139,9 @@ const std::vector<Check>& process_checks() {
     static const std::vector<Check> table = {
         {"runtime/environment", "The task gets its environment variables unchanged", Driver, Tasks,
          check_environment},
+        {"runtime/plugin-environment", "The task does not inherit the plugin's environment", Driver, Tasks,
+         check_plugin_environment},
+        {"runtime/arguments", "The task gets its arguments unchanged", Driver, Tasks, check_arguments},
         {"runtime/stdout", "The task's stdout reaches stdout_path", Driver, Tasks,
          check_output_stream<STDOUT_FILENO>},
         {"runtime/stderr", "The task's stderr reaches stderr_path", Driver, Tasks,

@@ -96,6 +96,22 @@ Verdict check_blocked_call(Bench& bench) {
     return verdict;
 }
 
+Verdict check_same_name(Bench& bench) {
+    DROVER_TRY(const SampleTask first, SampleTask::create(bench));
+    DROVER_TRY(const SampleTask second, SampleTask::create(bench, "same-name"));
+    DROVER_TRY(PluginProcess * plugin, bench.plugin());
+    DROVER_CHECK(plugin->start_task(first.task).context("StartTask"));
+    const auto wait = plugin->begin_wait(first.task.id, kMinute);
+    const auto started = plugin->start_task(second.task);
+    if (!started && !answered(started.error())) return Error(started.error()).context("a second StartTask");
+    DROVER_CHECK(bench.forget(second.task.id));
+    if (eventually([&] { return wait->answered(); }, 200 * kMillisecond))
+        return failed(
+            "expected the task to keep running while one of the same name in another allocation was started "
+            "and destroyed, found it ended; name cgroups, containers and files after the task's ID");
+    return started ? Verdict() : skipped("a second task does not start: {}", started.error().message());
+}
+
 Verdict check_list_tasks(Bench& bench) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     auto expected = plugin->list_tasks();  // an earlier run may have left tasks
@@ -155,6 +171,8 @@ const std::vector<Check>& safety_checks() {
          Driver, Tasks, check_kill_at_timeout},
         {"safety/blocked-call", "A call that blocks for one task delays no other task", Driver, Tasks,
          check_blocked_call},
+        {"safety/same-name", "Tasks of one name in different allocations do not affect each other", Driver,
+         Tasks, check_same_name},
         {"safety/list-tasks", "ListTasks lists exactly the stored tasks, also after a crash", Driver, Tasks,
          check_list_tasks},
         {"safety/valid-text", "Events and fingerprints stay valid while a task starts and ends", Driver,

@@ -29,7 +29,27 @@ void find_sleep_words(Value& value, std::vector<SleepWord>& found) {
     }
 }
 
+// Collects the numbers that end a list of strings.
+void find_durations(Value& value, std::vector<Value*>& found) {
+    if (Value::Map* map = value.as_map())
+        for (auto& [key, item] : *map) find_durations(item, found);
+    Value::List* list = value.as_list();
+    if (!list || list->empty()) return;
+    for (Value& item : *list) find_durations(item, found);
+    if (const std::string* text = list->back().as_string(); text && parse_uint(*text))
+        found.push_back(&list->back());
+}
+
 }  // namespace
+
+bool replace_sleep_argument(Value& config, const std::string& argument) {
+    Value copy = config;
+    std::vector<Value*> durations;
+    find_durations(config, durations);
+    if (durations.size() != 1 || replace_sleep(copy, "") != SleepUse::Command) return false;
+    *durations.front() = argument;
+    return true;
+}
 
 std::optional<SleepUse> replace_sleep(Value& config, const std::string& program) {
     std::vector<SleepWord> words;

@@ -18,5 +18,8 @@ enum class SleepUse {
 // Replaces the last word in the strings of `config` that names the program sleep. Returns how the config uses
 // it, or nothing if there is none.
 std::optional<SleepUse> replace_sleep(Value& config, const std::string& program);
+// Replaces sleep's duration. Returns false unless sleep is a string of its own, and exactly one list ends
+// with a number.
+bool replace_sleep_argument(Value& config, const std::string& argument);
 
 }  // namespace drover::sdk::testing

@@ -30,6 +30,16 @@ TEST(ProbePlacement, KnowsThatAShellMayRemain) {
     EXPECT_EQ(config, script("while :;do /p 1;done"));
 }
 
+TEST(ProbePlacement, ReplacesTheDurationOnlyIfItIsCertain) {
+    Value config = Value::Map{{"command", "sleep"}, {"args", Value::List{"9"}}};
+    EXPECT_TRUE(replace_sleep_argument(config, "a b"));
+    EXPECT_EQ(config, Value(Value::Map{{"command", "sleep"}, {"args", Value::List{"a b"}}}));
+    config = Value::Map{{"args", Value::List{"sleep", "9"}}, {"group_add", Value::List{"44"}}};
+    EXPECT_FALSE(replace_sleep_argument(config, "a b"));
+    config = Value::Map{{"args", Value::List{"-c", "exec sleep $0", "9"}}};
+    EXPECT_FALSE(replace_sleep_argument(config, "a b"));
+}
+
 TEST(ProbePlacement, LeavesOtherWordsAndKeysAlone) {
     Value config = Value::Map{{"sleep", 3}, {"module", "sleep.wasm"}, {"image", "library/sleep"}};
     EXPECT_EQ(replace_sleep(config, "/p"), std::nullopt);

@@ -67,6 +67,13 @@ std::optional<SleepUse> SampleTask::replace_sleep(const std::string& program) {
     return use;
 }
 
+bool SampleTask::replace_sleep_argument(const std::string& argument) {
+    Value config = msgpack_decode(task.msgpack_driver_config).value_or(Value());
+    if (!testing::replace_sleep_argument(config, argument)) return false;
+    task.msgpack_driver_config = msgpack_encode(config);
+    return true;
+}
+
 bool SampleTask::joins_group_networks() const {
     return std::ranges::count(capabilities.network_modes, NetworkMode::Group) > 0;
 }

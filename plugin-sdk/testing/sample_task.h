@@ -18,8 +18,9 @@ class SampleTask {
     // one with the task's environment or stdout.
     std::vector<pid_t> processes() const;
 
-    // Changes the task's config; see probe_placement.h.
+    // These change the task's config; see probe_placement.h.
     std::optional<SleepUse> replace_sleep(const std::string& program);
+    bool replace_sleep_argument(const std::string& argument);
     bool joins_group_networks() const;
 
     TaskConfig task;

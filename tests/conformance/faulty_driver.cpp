@@ -49,6 +49,14 @@ Status wrap_command(sdk::TaskConfig& task, const std::string& wrapper) {
     return {};
 }
 
+Status pass_through_shell(sdk::TaskConfig& task) {
+    DROVER_TRY(auto config, drivers::exec_task_schema().decode(task.msgpack_driver_config));
+    config.args = {"-c", fmt::format("exec {} \"{}\"", config.command, join(config.args, "\" \""))};
+    config.command = "/bin/sh";
+    task.msgpack_driver_config = drivers::exec_task_schema().encode(config);
+    return {};
+}
+
 class FaultyDriver final : public sdk::Driver {
  public:
     std::string name() const override { return "faulty"; }
@@ -129,6 +137,8 @@ class FaultyDriver final : public sdk::Driver {
     Status destroy_task(const std::string& id, sdk::Force force) override {
         if (overlooks(id)) return {};
         kill_if_moved(id);
+        if (has("stops_namesakes"))
+            for (const std::string& other : started_here_) (void)exec_.stop_task(other, 0, "SIGKILL");
         return exec_.destroy_task(id, force);
     }
     Result<sdk::TaskStatus> inspect_task(const std::string& id) override { return exec_.inspect_task(id); }
@@ -175,6 +185,7 @@ class FaultyDriver final : public sdk::Driver {
         if (has("drops_environment")) task.env.clear();
         if (has("splits_variables"))
             for (auto& [key, value] : task.env) value = value.substr(0, value.find(' '));
+        if (has("quotes_arguments")) DROVER_CHECK(pass_through_shell(task));
         if (has("drops_stdout")) task.stdout_path = "";
         if (has("drops_stderr")) task.stderr_path = "";
         if (has("merges_streams")) task.stderr_path = task.stdout_path;
