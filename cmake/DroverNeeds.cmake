@@ -33,7 +33,8 @@ function(drover_check_cxx_library result)
     NO_CACHE)
   set(${result} "" PARENT_SCOPE)
   if(NOT recent)
-    string(CONCAT message "${CMAKE_CXX_COMPILER} does not use the C++ library of GCC 16 or later. Use that g++, or give Clang "
+    string(CONCAT message "${CMAKE_CXX_COMPILER} does not use the C++ library of GCC 16 or later. "
+      "Select such a g++ with -DCMAKE_CXX_COMPILER in a new build directory, or give Clang "
       "--gcc-install-dir=DIRECTORY, with the directory of `g++ -print-libgcc-file-name`.")
     set(${result} "${message}" PARENT_SCOPE)
   endif()

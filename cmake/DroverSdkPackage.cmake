@@ -18,6 +18,7 @@ get_target_property(grpc_link drover_grpc_static INTERFACE_LINK_LIBRARIES)
 get_target_property(link_options drover_grpc_static INTERFACE_LINK_OPTIONS)
 list(PREPEND grpc_link ${link_options} -Wl,--as-needed)
 list(REMOVE_ITEM grpc_link Threads::Threads)
+list(TRANSFORM grpc_link REPLACE "^/.*/(libatomic\\.a)$" "-l:\\1")  # it is wherever the plugin's compiler is
 list(TRANSFORM grpc_link REPLACE "^([^-/].*)$" "-l\\1")
 string(REPLACE ";" " " grpc_link "${grpc_link}")
 string(REPLACE "${CMAKE_SYSROOT}/" "/" grpc_link "${grpc_link}")

@@ -251,6 +251,7 @@ task "ending" {{
     def test_5_without_cmake(self):
         flags = self.run_ok("pkg-config", "--cflags", "--libs", "drover-plugin-sdk",
                             env={"PKG_CONFIG_PATH": os.path.join(self.prefix, "lib", "pkgconfig")}).split()
+        self.assertEqual([flag for flag in flags if "/gcc/" in flag], [], "the user's compiler may be elsewhere")
         plugin = os.path.join(self.dir, "by-hand")
         source = os.path.join(SOURCE, "examples", "plugins", "slots_device.cpp")
         self.run_ok("g++", "-std=c++20", source, "-o", plugin, *flags)
