@@ -258,6 +258,8 @@ void check_deadlines(Shim& shim) {
         shim.sent_kill = true;
         shim.stop_deadline_ns = now + kKillAgainNs;
         failpoint("stop_due");
+        // The task goes first. Otherwise it could see its children die, and exit by itself, even with 0.
+        send_signal(shim, SIGKILL);
         kill_tree(shim);
     }
 }
