@@ -65,6 +65,7 @@ drover_test(NAME model PCH FULL LABEL golden DEPS model
     ${CMAKE_SOURCE_DIR}/tests/support/json_diff.cpp
     connect_test.cpp
     cron_test.cpp
+    devices_test.cpp
     endings_test.cpp
     expression_budget_test.cpp
     feature_level_test.cpp

@@ -23,6 +23,23 @@ std::optional<int64_t> size_in_mib(std::string_view text) {
     return std::nullopt;
 }
 
+namespace {
+
+// A device with an unhealthy part cannot be used whole. `uses` is in the order of `listed`.
+void blame_parents(const DeviceList& listed, std::vector<DeviceUse>& uses) {
+    for (size_t part = 0; part < uses.size(); ++part) {
+        if (uses[part].device().healthy() || uses[part].device().parent().empty()) continue;
+        for (const size_t at : listed.excluded_by(listed.all()[part])) {
+            auto& parent = *uses[at].mutable_device();
+            if (!parent.healthy()) continue;
+            parent.set_healthy(false);
+            parent.set_health_description(fmt::format("its part {} is unhealthy", listed.all()[part].id));
+        }
+    }
+}
+
+}  // namespace
+
 std::vector<DeviceUse> device_uses(const Node& node, const std::vector<Allocation>& allocs) {
     std::vector<DeviceUse> out;
     for (const auto& group : node.node_resources().devices())
@@ -32,6 +49,7 @@ std::vector<DeviceUse> device_uses(const Node& node, const std::vector<Allocatio
             *out.back().mutable_device() = device;
         }
     const DeviceList listed(node);
+    blame_parents(listed, out);
     DeviceList with_gone = listed;
     const auto use_of = [&](const AllocatedDeviceResource& given, int index) -> DeviceUse& {
         const auto held = identity_of(given, index);
