@@ -231,6 +231,9 @@ sdk::Fingerprint ContainerDriver::fingerprint() {
     }
     const std::string key = "driver." + name();
     std::lock_guard lock(trial_mutex_);
+    if (launch_failed_.exchange(false) && tried_ == identity && !command->empty())
+        if (const auto again = try_command(*command); !again && !is_inconclusive(again.error()))
+            tried_.clear();
     if (tried_ != identity) {
         tried_.clear();
         auto answer = run_command({*path, "--version"}, {.timeout_ns = kRuntimeNs});
@@ -267,7 +270,7 @@ Result<std::map<std::string, sdk::Attribute>> ContainerDriver::read_trial(const 
 }
 
 Result<std::string> ContainerDriver::try_command(const std::vector<std::string>& command) {
-    const std::string id = trial_task_id(name(), state_dir());
+    const std::string id = trial_task_id(name(), state_dir(), context().cgroup_parent);
     const auto write_bundle = [&](const sdk::TaskConfig& task, const std::string& group_path) {
         return prepare(task, group_path, [&](const auto&, auto&) { return command; });
     };
@@ -412,6 +415,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
 }
 
 Error ContainerDriver::explain(Error error, const std::string& task_id) {
+    launch_failed_ = true;
     error = explain_launch(std::move(error), bundle_dir(task_id));
     std::string told = error.message();
     if (told.find("mount") == std::string::npos || !ends_with(told, "read-only file system")) return error;

@@ -72,8 +72,9 @@ class ContainerDriver : public ProcessDriver {
     mutable std::mutex mutex_;
     IsolationPluginConfig config_;
 
-    std::mutex trial_mutex_;  // of these two
-    std::string tried_;       // which runtime and program; empty: none that works
+    std::atomic<bool> launch_failed_ = false;  // a new trial tells whether the task or the node was at fault
+    std::mutex trial_mutex_;                   // of these two
+    std::string tried_;                        // which runtime and program; empty: none that works
     std::map<std::string, sdk::Attribute> attributes_;
 };
 

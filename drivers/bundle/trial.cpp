@@ -46,9 +46,15 @@ Result<std::string> run_in_foreground(const ContainerTrial& trial, const std::st
 
 }  // namespace
 
-std::string trial_task_id(const std::string& driver, const std::string& state_dir) {
-    // Other agents and drivers may run theirs below the same cgroup.
-    return fmt::format("trial-{}-{:016x}", driver, fnv64(state_dir.data(), state_dir.size()));
+std::string trial_task_id(const std::string& driver, const std::string& state_dir,
+                          const std::string& cgroup_parent) {
+    // Other agents and drivers may run theirs below the same cgroup. Agents in containers have equal paths.
+    const std::string agent = state_dir + ":" + cgroup_parent;
+    return fmt::format("trial-{}-{:016x}", driver, fnv64(agent.data(), agent.size()));
+}
+
+bool is_inconclusive(const Error& error) {
+    return error.code() == Code::DeadlineExceeded || error.code() == Code::ResourceExhausted;
 }
 
 Result<std::string> run_trial(const ContainerTrial& trial) {
@@ -89,8 +95,7 @@ Status BackgroundTrial::check(const std::string& identity, std::function<Status(
 
 bool BackgroundTrial::finish(Status result) {
     const std::lock_guard lock(mutex_);
-    if (!result &&
-        (result.error().code() == Code::DeadlineExceeded || result.error().code() == Code::ResourceExhausted))
+    if (!result && is_inconclusive(result.error()))
         log::warn("runtime", "the trial container gave no result", {{"error", result.error().message()}});
     else
         result_ = std::move(result);

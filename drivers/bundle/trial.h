@@ -26,7 +26,10 @@ struct ContainerTrial {
 };
 
 // Returns the same ID for each trial of one driver of one agent.
-std::string trial_task_id(const std::string& driver, const std::string& state_dir);
+std::string trial_task_id(const std::string& driver, const std::string& state_dir,
+                          const std::string& cgroup_parent);
+// Returns true if a trial timed out, or lacked disk space or memory. That says nothing about the runtime.
+bool is_inconclusive(const Error& error);
 // Returns the container's output. If this process is killed, the container ends by itself, and the next trial
 // removes what it left.
 Result<std::string> run_trial(const ContainerTrial& trial);

@@ -77,7 +77,8 @@ sdk::Fingerprint OciDriver::fingerprint() {
     const auto identity = file_identity(*runtime);
     if (!identity) return undetected(identity.error().message());
     const auto trial = [this, path = *runtime] { return try_runtime(path); };
-    if (const Status tried = trial_.check(*identity, trial, context().fingerprint_changed); !tried)
+    const auto occasion = fmt::format("{} {}", *identity, failed_launches_.load());
+    if (const Status tried = trial_.check(occasion, trial, context().fingerprint_changed); !tried)
         return cannot_start_tasks(
             fmt::format("trial container with {}: {}", *runtime, tried.error().message()));
 

@@ -119,6 +119,8 @@ class OciDriver : public ProcessDriver {
     std::condition_variable collector_wakeup_;
     std::thread collector_;  // started once there is something to collect
 
+    std::atomic<uint64_t> failed_launches_ =
+        0;                   // a new trial tells whether the task or the node was at fault
     BackgroundTrial trial_;  // last, because its thread uses the other members
 };
 

@@ -271,6 +271,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
 }
 
 Error OciDriver::explain(Error error, const std::string& task_id) {
+    ++failed_launches_;
     return explain_launch(std::move(error), bundle_dir(task_id));
 }
 

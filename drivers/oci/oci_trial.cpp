@@ -17,7 +17,7 @@ Status OciDriver::try_runtime(const std::string& runtime) {
     DROVER_CHECK(make_dirs(state_dir(), 0700));  // the trial would create it open to all users
     std::string profile = load_apparmor_profile() ? kAppArmorProfile : "";
     ContainerTrial trial;
-    trial.task_id = trial_task_id(name(), state_dir());
+    trial.task_id = trial_task_id(name(), state_dir(), context().cgroup_parent);
     trial.dir = state_dir() + "/.oci-trial";
     trial.task_cgroup = task_cgroup(trial.task_id);
     trial.command = {*program};

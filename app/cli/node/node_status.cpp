@@ -100,11 +100,16 @@ int NodeView::list() {
         rows.push_back(std::move(row));
     }
     in_.io.line(table(rows));
-    for (const auto& node : *nodes)  // not a column, since scripts read the table
+    std::set<std::string> notes;  // not a column, since scripts read the table
+    for (const auto& node : *nodes)
         for (const auto& condition : model::conditions_of(node))
-            if (condition.rule().withheld == model::Withheld::Everything && node.status() == "ready")
-                in_.io.error_line(fmt::format("Node {} {}, and takes no new work; see drover health",
-                                              node.name(), condition.rule().clause));
+            if (const auto& rule = condition.rule(); node.status() == "ready") {
+                const bool closes = rule.withheld == model::Withheld::Everything;
+                if (closes || rule.critical)
+                    notes.insert(fmt::format("Node {} {}{}; see drover health", node.name(), rule.clause,
+                                             closes ? ", and takes no new work" : ""));
+            }
+    for (const auto& note : notes) in_.io.error_line(note);
     show_next_page(in_, *reply);
     ui_hint(in_, client_, "View and manage Nomad clients", "/ui/clients");
     return kExitOk;

@@ -87,6 +87,20 @@ class NodeConditions(unittest.TestCase):
                 runtime.symlink_to(runc)
                 wait_for("each index", lambda: statuses(agent, "sweep").count("complete") == 4)
 
+    def test_a_runtime_that_stops_working_costs_no_job(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            runtime, broken = Path(directory, "runc"), Path(directory, "broken")
+            runtime.write_text(f'#!/bin/sh\n[ ! -e {broken} ] || [ "$1" = --version ] || exit 1\n'
+                               f'exec {require_program("runc")} "$@"\n')
+            runtime.chmod(0o755)
+            with Agent(f'plugin "exec" {{\nconfig {{ runtime = "{runtime}" }}\n}}') as agent:
+                broken.touch()
+                agent.run_job(job("sweep", [task(driver="exec", command="/bin/true", args=[])], "batch", 4, **NO_RETRY))
+                wait_for("the condition", lambda: "driver-" in problems(agent), 60)
+                self.assertIn("has lost a driver; see drover health", agent.cli("node", "status").stderr)
+                broken.unlink()
+                wait_for("each index", lambda: statuses(agent, "sweep").count("complete") == 4)
+
     def test_services_follow_a_new_address(self) -> None:
         server_host, worker_host = Network(2).hosts  # neither has a default route
         with contextlib.ExitStack() as stack:
