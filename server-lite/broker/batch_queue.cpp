@@ -124,7 +124,9 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     const bool continues = before && before->since == waiting.since && before->submitted == waiting.submitted;
     if (continues && before->forecast) {
         waiting.forecast = std::move(before->forecast);
-        waiting.basis = before->basis;
+        // A forecast that its turn did not renew must not cause another turn at once.
+        waiting.basis =
+            had_turn && current_->wants_forecast ? forecast_basis(*waiting.forecast, state) : before->basis;
         waiting.nodes_index = before->nodes_index;
     }
     if (is_covered(waiting, state))
@@ -454,6 +456,12 @@ EvalPtr BatchQueue::scan(const State& state) {
         current_->claims = true;
         return eval;
     }
+    // Such a job may no longer fit. Its teammates would then claim what a borrower takes now.
+    for (const auto& id : reserving_)
+        if (auto& holder = *find(id); holder.forecast->holds_guarantee() &&
+                                      holder.basis != forecast_basis(*holder.forecast, state) &&
+                                      is_taken_by_service(*holder.forecast, state))
+            return begin_turn(holder, true, state);
     failed_claims_ = 0;
     auto freed = freed_.nodes(state);
     std::vector<int> in_lane(lanes_.size());

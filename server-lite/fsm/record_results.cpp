@@ -7,6 +7,18 @@
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
+namespace {
+
+// The time limit of a lost attempt also passes while its node is off, so that says nothing about a successor.
+void ignore_lost_timeouts(std::vector<AllocPtr>& attempts) {
+    const auto index_of = [](const AllocPtr& one) { return one->brief.create_index; };
+    const uint64_t newest = index_of(std::ranges::max(attempts, {}, index_of));
+    std::erase_if(attempts, [&](const AllocPtr& one) {
+        return index_of(one) < newest && was_lost(*one) && timed_out(*one);
+    });
+}
+
+}  // namespace
 
 void StateWriter::put_results(const JobId& id, const RunResults& results) {
     *edit_summary(id).mutable_progress() = results.progress();
@@ -54,7 +66,7 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
             if (found != attempts.end() && record != found->second[0] && counts(record))
                 found->second.push_back(record);
         });
-    for (const auto& [index, all] : attempts) {
+    for (auto& [index, all] : attempts) {
         // A late report does not revise an index that was cancelled while it waited to be requeued.
         const auto controls = known->controls().groups().find(index.first);
         if (controls != known->controls().groups().end() &&
@@ -65,6 +77,7 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
         if (job.stop() && was_lost(*all[0]) && all[0]->brief.end_cause != model::END_NONE &&
             std::ranges::all_of(all, [](const AllocPtr& one) { return one->brief.client_terminal; }))
             continue;
+        if (has(s_, Feature::NodeFaults)) ignore_lost_timeouts(all);
         results.decide(job, all);
         if (!is_complete(results.at(index.first, index.second).outcome())) continue;
         // A waiting replacement learns of its stop together with the end that it waits for.

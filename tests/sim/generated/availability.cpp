@@ -96,6 +96,10 @@ void check_unproven_update(Ledger& ledger, const State& state, const AllocRecord
         !previous->brief.healthy.value_or(false) || !deployment || !group.gang().empty() ||
         !deployment->task_groups().contains(group.name()))
         return;
+    // A system job names the last allocation on the node, which an earlier update may have stopped.
+    if (const int64_t ended = ledger.attempt(*previous->alloc, *previous->job).reported_at;
+        ended != 0 && ended < placed.brief.create_time)
+        return;
     auto& attempt = ledger.attempt(*placed.alloc, *placed.job);
     attempt.displaces_healthy = true;
     if (deployment->task_groups().at(group.name()).healthy_allocs() > 0) return;

@@ -251,6 +251,9 @@ void Ledger::check_disk(const Attempt& attempt) {
         if (at->second.canary) return;
     const auto& intent = intents[attempt.job_id];
     if (intent.discard.cover(*last) || intent.reopen.cover(*last) || last->released || last->runs()) return;
+    // The servers collect a lost allocation whose own version had no sticky disk.
+    const auto& last_disk = last->group().ephemeral_disk();
+    if (last->unreachable && !last_disk.sticky() && !last_disk.migrate()) return;
     if (last->node != attempt.node && (!disk.migrate() || last->node_failed)) return;
     // Two copies have different data, and either can win.
     if (attempt.group().disconnect().lost_after() > 0 &&
