@@ -5,7 +5,7 @@ import glob
 import shlex
 from pathlib import Path
 
-from guest import Kernel, needed_libraries
+from guest import Kernel
 from host_checkout import CHECKOUT, MACHINE_BUILD, copy_programs, run_test
 from host_image import FULL
 from machine import Machine
@@ -15,15 +15,9 @@ PROGRAMS = ("bin/drover", "lib/drover/*plugins/drover-*", "libexec/drover/drover
 SOURCES = ("agent/wiring.cpp", "examples", "tests/e2e", "tests/launcher", "tests/support")
 
 
-def replace_runtime(machine: Machine, program: Path) -> None:
-    """Makes a program in the bin directory of a conda-forge prefix the machine's only container runtime."""
-    prefix = program.parents[1]
-    libraries = [f"lib/{Path(path).name}" for path in needed_libraries(str(program))
-                 if Path(path).resolve().is_relative_to(prefix)]
-    targets = [(prefix / name).resolve().relative_to(prefix) for name in libraries]  # of the symbolic links
-    machine.copy(prefix, "/opt/runtime", f"bin/{program.name}", *{*libraries, *map(str, targets)})
-    print(machine.run(f"rm $(command -v runc); ln -s /opt/runtime/bin/{program.name} /usr/local/bin;"
-                      f"{program.name} --version"), flush=True)
+def replace_runc(machine: Machine, packages: Path) -> None:
+    machine.copy(packages, "/root/runtime", *glob.glob("*.deb", root_dir=packages))
+    print(machine.run("dpkg --remove --force-depends runc && dpkg --install /root/runtime/*.deb"), flush=True)
 
 
 def main() -> None:
@@ -31,7 +25,7 @@ def main() -> None:
     parser.add_argument("--qemu", action="store_true", help="the test needs cpusets or nftables")
     parser.add_argument("--qemu-guest", action="store_true", help="the test boots guests of the qemu or microvm driver")
     parser.add_argument("--program", action="append", default=[], help="a program that Debian lacks, such as vault")
-    parser.add_argument("--runtime", type=Path, help="conda-forge's runc or crun, to replace Debian's runc")
+    parser.add_argument("--runtime", type=Path, help="a directory with Debian packages to install instead of runc")
     parser.add_argument("test", help="a Python file in the source tree, or a program in the build directory")
     parser.add_argument("arguments", nargs=argparse.REMAINDER)
     args = parser.parse_args()
@@ -50,7 +44,7 @@ def main() -> None:
             machine.run(f"touch {MACHINE_BUILD}/driver-guest/initrd")  # it cannot be rebuilt there
             machine.copy(Kernel().folder, f"{MACHINE_BUILD}/guest", "root")  # for the microvm driver
         if args.runtime:
-            replace_runtime(machine, args.runtime.resolve())
+            replace_runc(machine, args.runtime)
         for name in args.program:
             path = Path(require_program(name)).resolve()
             machine.copy(path.parent, "/usr/local/bin", path.name)
