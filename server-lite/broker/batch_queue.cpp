@@ -417,6 +417,19 @@ BatchQueue::Waiting* BatchQueue::next_claimant(const State& state) {
     return nullptr;
 }
 
+// Returns a job that defers a claim, but may no longer fit because a service has taken its reserved capacity.
+// Without a new forecast, a borrower could start just before that claim evicts it.
+BatchQueue::Waiting* BatchQueue::next_doubtful_holder(const State& state) {
+    for (const auto& id : reserving_) {
+        auto* holder = find(id);
+        if (holder->forecast->holds_guarantee() &&
+            holder->basis != forecast_basis(*holder->forecast, state) &&
+            is_taken_by_service(*holder->forecast, state) && defers_claim(*holder, state))
+            return holder;
+    }
+    return nullptr;
+}
+
 // Returns how many allocations the job may place before the next of its teammates holds fewer GPUs, or 0 for
 // no limit. Without it, an array would take all GPUs that are freed together.
 int64_t BatchQueue::allocations_before_teammate(const Waiting& waiting, const State& state) {
@@ -456,12 +469,11 @@ EvalPtr BatchQueue::scan(const State& state) {
         current_->claims = true;
         return eval;
     }
-    // Such a job may no longer fit. Its teammates would then claim what a borrower takes now.
-    for (const auto& id : reserving_)
-        if (auto& holder = *find(id); holder.forecast->holds_guarantee() &&
-                                      holder.basis != forecast_basis(*holder.forecast, state) &&
-                                      is_taken_by_service(*holder.forecast, state))
-            return begin_turn(holder, true, state);
+    if (auto* holder = next_doubtful_holder(state)) {
+        auto eval = begin_turn(*holder, true, state);
+        current_->claims = true;  // it is out of turn, so it must not borrow
+        return eval;
+    }
     failed_claims_ = 0;
     auto freed = freed_.nodes(state);
     std::vector<int> in_lane(lanes_.size());

@@ -129,6 +129,12 @@ bool Client::power_off() {
     for (auto& [id, attempt] : ledger.attempts)
         for (auto& process : attempt.processes)
             if (attempt.node == node_.name() && process.running) ledger.exit(attempt, process, std::nullopt);
+    // A broken disk has stored neither a signal nor an exit status, so these ends look like a power loss.
+    for (const auto& [id, runner] : runners)
+        for (auto& process : runner->attempt.processes)
+            if (last_written_ && runner->attempt.reported_at == 0 && process.ended_at >= disk_broke_at_ &&
+                std::exchange(process.told_to_stop, false))
+                process.exit_code.reset();
     ++boots_;
     return kill_agent();
 }
@@ -164,6 +170,7 @@ bool Client::set_partitioned(bool partitioned) {
 
 bool Client::set_disk_broken(bool broken) {
     if (broken == disk_is_broken() || !agent_runs_) return false;
+    disk_broke_at_ = world.unix_now();
     last_written_ = broken ? std::optional(store) : std::nullopt;
     model::remove_conditions(node_, model::ConditionKind::StateUnwritable);
     if (broken) model::add_condition(node_, {model::ConditionKind::StateUnwritable, "", "read-only"});

@@ -149,6 +149,7 @@ class Client {
     std::set<std::string> kept_;  // allocations that a restore has removed
     // While the disk is broken, what it has of `store`. The disk works again when the agent has ended.
     std::optional<std::map<std::string, StoredAlloc>> last_written_;
+    int64_t disk_broke_at_ = 0;
     int address_ = 1;
     uint64_t boots_ = 1, agents_ = 0;
     bool agent_runs_ = false, partitioned_ = false, shutting_down_ = false, reboots_ = false;

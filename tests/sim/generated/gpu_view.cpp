@@ -110,7 +110,10 @@ void GpuView::add_alloc(const AllocPtr& record) {
     const auto& alloc = record->brief;
     if (!takes_quota(*record)) {
         if (!alloc.client_terminal) stopping_[std::string(alloc.ns)].merge(gpus_of(*record));
-        if (may_keep_gpus(*state, *record)) kept_[std::string(alloc.ns)].merge(gpus_of(*record));
+        if (!may_keep_gpus(*state, *record)) return;
+        kept_[std::string(alloc.ns)].merge(gpus_of(*record));
+        kept_on_node_[std::string(alloc.node_id)].add(
+            model::comparable(record->alloc.whole().allocated_resources()));
         return;
     }
     auto gpus = gpus_of(*record);
@@ -238,6 +241,8 @@ int64_t GpuView::room_on(const model::Node& node, const GpuRequest& request) con
         return 0;
     auto room = model::available(node);
     room.subtract(state->usage_of(node.id()).used);
+    if (const auto kept = kept_on_node_.find(node.id()); kept != kept_on_node_.end())
+        room.subtract(kept->second);
     return std::min(room.cpu / request.cpu, room.memory_mb / request.memory_mb);
 }
 

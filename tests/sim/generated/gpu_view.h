@@ -102,6 +102,7 @@ class GpuView {
     std::vector<OpenNode> open_nodes_;
     std::map<std::string, Gpus> stopping_;  // by team
     std::map<std::string, Gpus> kept_;      // by team, for the replacements of replicas
+    std::map<std::string, model::Comparable> kept_on_node_;  // the same replicas' CPU and memory
 };
 
 }  // namespace drover::server::sim::generated
