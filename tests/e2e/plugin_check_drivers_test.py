@@ -25,7 +25,7 @@ from require import require  # noqa: E402
 # The runtime checks that each driver skips, because it does not declare the capability or cannot run the probe.
 WITHOUT_ISOLATION = {"fs-isolation", "mount-writable", "mount-read-only", "devices", "dns"}
 WITHOUT_PROBE = WITHOUT_ISOLATION | {"environment", "stdout", "stderr", "user", "directories", "signals", "stop-signal",
-                                     "grace-period"}
+                                     "grace-period", "plugin-environment", "arguments"}
 SKIPPED = {"docker": {"dynamic-user"},
            "exec": {"dynamic-user", "create-network"},
            "java": {"dynamic-user", "create-network"} | WITHOUT_PROBE,
