@@ -28,10 +28,11 @@ TEST_P(OciTest, RefusesDaemonOptionsAndHostAccessByName) {
 
 TEST_P(OciTest, IsHealthyOnlyWhileTheRuntimeStartsContainers) {
     const std::string runtime = dir_ + "/runc", broken = dir_ + "/broken";
-    ASSERT_OK(write_file(runtime,
-                         "#!/bin/sh\n[ \"$7\" = run ] && [ -e " + broken +
-                             " ] && echo not here >&2 && exit 1\nexec runc \"$@\"\n",
-                         0700));
+    ASSERT_OK(
+        write_file(runtime,
+                   "#!/bin/sh\n[ \"$7\" = run ] && [ -e " + broken +
+                       " ] && echo not here >&2 && exit 1\nexec $(command -v runc || echo crun) \"$@\"\n",
+                   0700));
     ASSERT_OK(write_file(broken, ""));
     launch({{"runtime", runtime}});
     const auto becomes = [&](sdk::Health health, const std::string& description) {

@@ -216,7 +216,9 @@ TEST_P(ExecTest, TellsWhatTheRuntimeSays) {
     auto started = plugin_->start_task(task({{"command", "/bin/true"}, {"work_dir", "/usr/nowhere"}}));
     ASSERT_FALSE(started);
     EXPECT_TRUE(starts_with(started.error().message(), "start container: ")) << started.error().message();
-    EXPECT_NE(started.error().message().find("/usr/nowhere"), std::string::npos) << started.error().message();
+    const bool is_crun = ends_with(started.error().message(), "the task's stderr has the reason");
+    const std::string reason = is_crun ? read_file(err_path()).value_or("") : started.error().message();
+    EXPECT_NE(reason.find("/usr/nowhere"), std::string::npos) << reason;
     // The runtime would create this one.
     started = plugin_->start_task(task({{"command", "/bin/true"}, {"work_dir", "/nowhere/../else"}}));
     ASSERT_FALSE(started);
@@ -251,9 +253,11 @@ TEST_P(ExecTest, IsHealthyWhereATaskCanRun) {
     EXPECT_NE(fingerprint->attributes["driver.exec.runtime.version"].text(), "");
     // A runtime that is there and may not do its work.
     const std::string runtime = dir_ + "/runc";
-    ASSERT_OK(write_file(
-        runtime, "#!/bin/sh\n[ \"$1\" = --version ] && exec runc --version\necho not here >&2\nexit 1\n",
-        0700));
+    ASSERT_OK(
+        write_file(runtime,
+                   "#!/bin/sh\n[ \"$1\" = --version ] && exec $(command -v runc || echo crun) --version\n"
+                   "echo not here >&2\nexit 1\n",
+                   0700));
     launch({{"runtime", runtime}});
     fingerprint = plugin_->fingerprint();
     ASSERT_OK(fingerprint);
@@ -266,7 +270,7 @@ TEST_P(ExecTest, APluginThatDiesWhileStartingLosesNothing) {
     const std::string runtime = dir_ + "/slow-runc", gate = dir_ + "/gate";
     ASSERT_OK(write_file(runtime,
                          "#!/bin/sh\n[ \"$7\" = run ] && { touch " + gate + ".reached; while [ ! -e " + gate +
-                             " ]; do sleep 0.02; done; }\nexec runc \"$@\"\n",
+                             " ]; do sleep 0.02; done; }\nexec $(command -v runc || echo crun) \"$@\"\n",
                          0700));
     const Value::Map slow{{"runtime", runtime}};
     for (const bool destroy : {true, false}) {
