@@ -100,8 +100,8 @@ class GpuView {
     int64_t count_gpus_without(const NodeList& nodes, const UnitFilter& ends, bool after_stops) const;
 
     std::vector<OpenNode> open_nodes_;
-    std::map<std::string, Gpus> stopping_;  // by team
-    std::map<std::string, Gpus> kept_;      // by team, for the replacements of replicas
+    std::map<std::string, Gpus> stopping_;                   // by team
+    std::map<std::string, Gpus> kept_;                       // by team, for the replacements of replicas
     std::map<std::string, model::Comparable> kept_on_node_;  // the same replicas' CPU and memory
 };
 
