@@ -9,6 +9,7 @@
 #include <set>
 #include <thread>
 
+#include "agent/store/pending_writes.h"
 #include "base/clock.h"
 #include "base/disk_space.h"
 #include "base/files.h"
@@ -33,9 +34,11 @@ constexpr auto kGatherPause = std::chrono::milliseconds(10);
 constexpr size_t kBurstWrites = 16;
 constexpr auto kBurstPause = std::chrono::milliseconds(25);
 
+using client::StateWrite;
+
 // One queued write.
 struct Write {
-    enum class Kind { Alloc, Task, EraseAlloc, Claim, EraseClaim } kind = Kind::Alloc;
+    StateWrite::Kind kind = StateWrite::ALLOC;
     std::string alloc_id;
     std::string name;  // of the task or claim
     std::string bytes;
@@ -44,7 +47,7 @@ struct Write {
 
 // Removes the writes that a later one replaces.
 void drop_replaced(std::vector<Write>& writes) {
-    std::set<std::tuple<Write::Kind, std::string, std::string>> later;
+    std::set<std::tuple<StateWrite::Kind, std::string, std::string>> later;
     std::vector<Write> kept;
     for (auto write = writes.rbegin(); write != writes.rend(); ++write)
         if (later.emplace(write->kind, write->alloc_id, write->name).second)
@@ -172,9 +175,10 @@ class Store::Impl {
         DROVER_TRY(put_claim_,
                    db_.prepare("REPLACE INTO device_claims(alloc_id, name, record) VALUES(?1, ?2, ?3)"));
         DROVER_TRY(erase_claim_, db_.prepare("DELETE FROM device_claims WHERE alloc_id = ?1 AND name = ?2"));
-        DROVER_CHECK(load_claims());
         DROVER_TRY(begin_, db_.prepare("BEGIN IMMEDIATE"));
         DROVER_TRY(commit_, db_.prepare("COMMIT"));
+        DROVER_CHECK(commit_inherited_writes());
+        DROVER_CHECK(load_claims());
         thread_ = std::thread([this] { run(); });
         return {};
     }
@@ -209,6 +213,34 @@ class Store::Impl {
     }
 
  private:
+    // Commits what the previous agent could not. An empty database is not the one that they were meant for.
+    Status commit_inherited_writes() {
+        DROVER_TRY(const auto pending, pending_file_.load());
+        std::vector<Write> batch;
+        for (const auto& one : pending.writes())
+            batch.push_back({one.kind(), one.alloc_id(), one.name(), one.record(), nullptr});
+        if (!batch.empty() && !contents_.allocs.empty()) {
+            DROVER_CHECK(commit(batch));
+            contents_.allocs.clear();
+            DROVER_CHECK(load_allocs(db_, contents_));
+        }
+        pending_file_.remove();
+        return {};
+    }
+
+    void save_pending(const std::vector<Write>& batch) const {
+        client::PendingWrites pending;
+        for (const auto& write : batch) {
+            auto& saved = *pending.add_writes();
+            saved.set_kind(write.kind);
+            saved.set_alloc_id(write.alloc_id);
+            saved.set_name(write.name);
+            saved.set_record(write.bytes);
+        }
+        if (const auto saved = pending_file_.save(pending); !saved)
+            log::warn(kComponent, "cannot keep state for the next agent", {{"error", saved.error().message()}});
+    }
+
     Status load_claims() {
         DROVER_TRY(auto rows, db_.prepare("SELECT record FROM device_claims"));
         while (true) {
@@ -239,10 +271,12 @@ class Store::Impl {
 
     // False only when stopping while the disk still refuses.
     bool commit_until_done(std::vector<Write>& batch) {
+        size_t saved = 0;  // how many writes of the batch are in the pending file
         for (int failures = 0;; failures = std::min(failures + 1, kFailuresUntilBroken)) {
             auto status = commit(batch);
             if (status) {
                 if (failures == 0) return true;
+                pending_file_.remove();
                 log::info(kComponent, "state can be written again");
                 set_fault("");
                 return true;
@@ -256,9 +290,11 @@ class Store::Impl {
             if (!passes && failures + 1 >= kFailuresUntilBroken)
                 set_fault(fmt::format("{}: {}", path_, status.error().message()));
             const bool broken = !fault().empty();
-            if (broken) {
+            if (broken && batch.size() > saved) {
+                save_pending(batch);
                 complete_writes(batch);
                 drop_replaced(batch);
+                saved = batch.size();
             }
             std::unique_lock lock(mutex_);
             wake_.wait_for(lock, kRetryPause, [&] { return stopping_ || (broken && !queue_.empty()); });
@@ -277,37 +313,40 @@ class Store::Impl {
         DROVER_CHECK(begin_.run());
         for (const auto& write : batch) {
             switch (write.kind) {
-                case Write::Kind::Alloc:
+                case StateWrite::ALLOC:
                     DROVER_CHECK(execute(put_alloc_, write));
                     break;
-                case Write::Kind::Task:
+                case StateWrite::TASK:
                     DROVER_CHECK(execute(put_task_, write));
                     break;
-                case Write::Kind::EraseAlloc:
+                case StateWrite::ERASE_ALLOC:
                     DROVER_CHECK(execute(erase_tasks_, write));
                     DROVER_CHECK(execute(erase_alloc_, write));
                     break;
-                case Write::Kind::Claim:
+                case StateWrite::CLAIM:
                     DROVER_CHECK(execute(put_claim_, write));
                     break;
-                case Write::Kind::EraseClaim:
+                case StateWrite::ERASE_CLAIM:
                     DROVER_CHECK(execute(erase_claim_, write));
                     break;
+                default:
+                    break;  // from a newer agent
             }
         }
         return commit_.run();
     }
 
     static Status execute(SqliteStatement& statement, const Write& write) {
-        const bool erase = write.kind == Write::Kind::EraseAlloc || write.kind == Write::Kind::EraseClaim;
+        const bool erase = write.kind == StateWrite::ERASE_ALLOC || write.kind == StateWrite::ERASE_CLAIM;
         statement.bind(1, write.alloc_id);
-        if (write.kind != Write::Kind::Alloc && write.kind != Write::Kind::EraseAlloc)
+        if (write.kind != StateWrite::ALLOC && write.kind != StateWrite::ERASE_ALLOC)
             statement.bind(2, write.name);
         if (!erase) statement.bind(3, write.bytes);
         return statement.run();
     }
 
     const std::string path_;
+    const PendingWritesFile pending_file_{path_};
     Sqlite db_;
     Contents contents_;
     std::vector<std::string> claims_;
@@ -379,7 +418,7 @@ void Store::put_alloc(const client::AllocRecord& record, const model::Allocation
         out.WriteVarint32(static_cast<uint32_t>(alloc.ByteSizeLong()));
         alloc.SerializeWithCachedSizes(&out);
     }
-    impl_->enqueue({Write::Kind::Alloc, alloc.id(), "", std::move(bytes), std::move(done)});
+    impl_->enqueue({StateWrite::ALLOC, alloc.id(), "", std::move(bytes), std::move(done)});
 }
 
 void Store::put_task(const std::string& alloc_id, const std::string& task, const client::TaskRecord& record) {
@@ -387,20 +426,20 @@ void Store::put_task(const std::string& alloc_id, const std::string& task, const
 }
 
 void Store::put_task(const std::string& alloc_id, const std::string& task, std::string serialized, Done done) {
-    impl_->enqueue({Write::Kind::Task, alloc_id, task, std::move(serialized), std::move(done)});
+    impl_->enqueue({StateWrite::TASK, alloc_id, task, std::move(serialized), std::move(done)});
 }
 
 void Store::erase_alloc(const std::string& alloc_id, Done done) {
-    impl_->enqueue({Write::Kind::EraseAlloc, alloc_id, "", "", std::move(done)});
+    impl_->enqueue({StateWrite::ERASE_ALLOC, alloc_id, "", "", std::move(done)});
 }
 
 void Store::put_device_claim(const std::string& alloc_id, const std::string& name, std::string serialized,
                              Done done) {
-    impl_->enqueue({Write::Kind::Claim, alloc_id, name, std::move(serialized), std::move(done)});
+    impl_->enqueue({StateWrite::CLAIM, alloc_id, name, std::move(serialized), std::move(done)});
 }
 
 void Store::erase_device_claim(const std::string& alloc_id, const std::string& name) {
-    impl_->enqueue({Write::Kind::EraseClaim, alloc_id, name, "", nullptr});
+    impl_->enqueue({StateWrite::ERASE_CLAIM, alloc_id, name, "", nullptr});
 }
 
 std::string Store::fault() const {

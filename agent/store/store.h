@@ -64,7 +64,7 @@ class Store {
     void erase_device_claim(const std::string& alloc_id, const std::string& name);
 
     // Returns why the disk is broken, or "" once all writes are committed again. Meanwhile tasks may end, but
-    // none may start, because its intent is not recorded.
+    // none may start, because its intent would not survive a reboot.
     std::string fault() const;
     // `changed` runs on the writer's thread when fault() has changed, and must only post.
     void on_fault(std::function<void()> changed);

@@ -210,6 +210,35 @@ TEST_F(StoreTest, ABrokenDiskDelaysNoCallbackAndLosesNoWrite) {
     EXPECT_EQ(open()->take_contents().allocs["a"].alloc->alloc().client_status(), "complete");
 }
 
+TEST_F(StoreTest, TheNextAgentCommitsWhatABrokenDiskRefused) {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+    auto store = open();
+    for (const char* id : {"a", "b"}) store->put_alloc({}, alloc(id, "running"));
+    ASSERT_TRUE(store->flush(60 * kSecond));
+    rlimit usual{};
+    ASSERT_EQ(::getrlimit(RLIMIT_FSIZE, &usual), 0);
+    const rlimit less_than_a_page{1000, usual.rlim_max};
+    const auto handler = std::signal(SIGXFSZ, SIG_IGN);
+    ASSERT_EQ(::setrlimit(RLIMIT_FSIZE, &less_than_a_page), 0);
+    std::promise<void> done;
+    store->put_task("a", "t", task("signalled"));
+    store->erase_alloc("b", [&] { done.set_value(); });
+    done.get_future().wait();
+    store.reset();
+    ::setrlimit(RLIMIT_FSIZE, &usual);
+    static_cast<void>(std::signal(SIGXFSZ, handler));
+    EXPECT_TRUE(Store::read(path_)->allocs.contains("b"));
+
+    store = open();
+    auto contents = store->take_contents();
+    EXPECT_FALSE(contents.allocs.contains("b"));
+    ASSERT_TRUE(contents.allocs["a"].tasks.contains("t"));
+    EXPECT_EQ(contents.allocs["a"].tasks.at("t")->task_id(), "signalled");
+    store->put_task("a", "t", task("later"));
+    store.reset();
+    EXPECT_EQ(open()->take_contents().allocs["a"].tasks.at("t")->task_id(), "later");
+}
+
 TEST_F(StoreTest, AMissingDirectoryIsAnErrorThatNamesIt) {
     const auto store = Store::open(dir_ + "/nowhere/state.db", Durability::Power);
     ASSERT_FALSE(store);

@@ -417,14 +417,14 @@ BatchQueue::Waiting* BatchQueue::next_claimant(const State& state) {
     return nullptr;
 }
 
-// Returns a job that defers a claim, but may no longer fit because a service has taken its reserved capacity.
-// Without a new forecast, a borrower could start just before that claim evicts it.
-BatchQueue::Waiting* BatchQueue::next_doubtful_holder(const State& state) {
+// Returns a job whose outdated reservation keeps a teammate from using the guarantee. The renewed reservation
+// may leave it to that teammate, who would then evict any borrower that had started meanwhile.
+BatchQueue::Waiting* BatchQueue::next_outdated_holder(const State& state) {
     for (const auto& id : reserving_) {
         auto* holder = find(id);
         if (holder->forecast->holds_guarantee() &&
             holder->basis != forecast_basis(*holder->forecast, state) &&
-            is_taken_by_service(*holder->forecast, state) && defers_claim(*holder, state))
+            defers_claim(*holder, state))
             return holder;
     }
     return nullptr;
@@ -469,7 +469,7 @@ EvalPtr BatchQueue::scan(const State& state) {
         current_->claims = true;
         return eval;
     }
-    if (auto* holder = next_doubtful_holder(state)) {
+    if (auto* holder = next_outdated_holder(state)) {
         auto eval = begin_turn(*holder, true, state);
         current_->claims = true;  // it is out of turn, so it must not borrow
         return eval;

@@ -119,7 +119,7 @@ class BatchQueue {
     bool has_unchecked_claim(const Waiting& waiting, const State& state);
     bool must_wait_for_claims(const model::Evaluation& eval, const State& state);
     Waiting* next_claimant(const State& state);
-    Waiting* next_doubtful_holder(const State& state);
+    Waiting* next_outdated_holder(const State& state);
     int64_t allocations_before_teammate(const Waiting& waiting, const State& state);
     EvalPtr begin_turn(Waiting& waiting, bool wants_forecast, const State& state);
     EvalPtr scan(const State& state);

@@ -37,10 +37,12 @@ bool proves_fallback(const State& state, const AllocRecord& record, const model:
     return job && is_of_version(*latest, *job) && !is_of_version(*latest, *record.job);
 }
 
-// An agent that could not store an allocation's end may find its tasks lost after a restart.
-bool retracts_success(const AllocRecord& record, const model::Allocation& update) {
-    return record.brief.client_terminal && record.brief.end_cause == model::END_SUCCEEDED &&
-           update.client_status() != model::kAllocClientComplete;
+// An agent that could not store an allocation's end may report another one after a reboot.
+bool retracts_end(const AllocRecord& record, const model::Allocation& update) {
+    const auto& known = record.brief;
+    if (known.client_status != model::kAllocClientComplete || known.end_cause == model::END_NONE) return false;
+    return update.client_status() != model::kAllocClientComplete ||
+           (update.end_cause() != model::END_NONE && update.end_cause() != known.end_cause);
 }
 
 // Why the report calls for an evaluation of the allocation's job; empty: there is nothing to repair.
@@ -127,7 +129,7 @@ void ClientUpdates::write() {
     state->allocs.each_near(updates, id_of, [&](const auto& one) {
         const auto& [update, node_id] = one;
         const auto record = state->alloc(update->id());
-        if (!record || record->brief.node_id != node_id || retracts_success(*record, *update)) return;
+        if (!record || record->brief.node_id != node_id || retracts_end(*record, *update)) return;
         auto& stored = *entry.add_allocs() = *update;
         const auto& known = record->brief;
         // The deployment's next deadline counts from this time, so it must not depend on the node's clock.

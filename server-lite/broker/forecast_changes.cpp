@@ -3,8 +3,6 @@
 
 #include <algorithm>
 
-#include "model/status.h"
-
 namespace drover::server {
 
 uint64_t forecast_basis(const model::Forecast& forecast, const State& state) {
@@ -22,16 +20,6 @@ uint64_t forecast_basis(const model::Forecast& forecast, const State& state) {
     if (forecast.outcome() == model::Forecast::SERVICES || forecast.outcome() == model::Forecast::UNKNOWN)
         mix(state.table(TableId::Jobs));
     return digest;
-}
-
-bool is_taken_by_service(const model::Forecast& reservation, const State& state) {
-    const auto is_new_service = [&](const AllocPtr& record) {
-        return !record->brief.terminal() && record->brief.create_time >= reservation.made_at() &&
-               !model::runs_to_completion(record->job->type());
-    };
-    return std::ranges::any_of(reservation.placements(), [&](const auto& placed) {
-        return std::ranges::any_of(state.node_allocs(placed.node_id()), is_new_service);
-    });
 }
 
 bool share_capacity(const model::Forecast& a, const model::Forecast& b) {

@@ -7,8 +7,6 @@ namespace drover::server {
 
 // Returns a number that changes with the parts of the state that most affect the forecast.
 uint64_t forecast_basis(const model::Forecast& forecast, const State& state);
-// Returns true if a service or system job has been placed on a reserved node since the forecast was made.
-bool is_taken_by_service(const model::Forecast& reservation, const State& state);
 // Returns true if `a` reserves one of the nodes or the quota of `b`.
 bool share_capacity(const model::Forecast& a, const model::Forecast& b);
 // Returns true if both leave the same capacity to later jobs.

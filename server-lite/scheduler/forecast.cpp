@@ -55,13 +55,15 @@ class Forecaster {
             return out_;
         }
         const auto& candidates = nodes_.emplace(input_, demand_).candidates();
+        const size_t few = std::min(candidates.size(), kForecastNodes + demand_.allocations);
         // Estimated ends change as allocations age. Moving to other nodes each time would drain none of them,
         // so such a reservation stays for a while, and twice as long after each move.
         const bool pinned =
             now_ < queue_.previous().pinned_until() &&
-            search(static_cast<size_t>(std::ranges::count(candidates, true, &Candidate::previous)));
-        const size_t few = std::min(candidates.size(), kForecastNodes + demand_.allocations);
-        if (!pinned && !search(few) && (few == candidates.size() || !search(candidates.size())))
+            search(static_cast<size_t>(std::ranges::count(candidates, true, &Candidate::previous))) &&
+            !leave_absent_node(few);
+        if (!pinned && out_.outcome() != model::Forecast::FITS && !search(few) &&
+            (few == candidates.size() || !search(candidates.size())))
             explain_failure();
         if (out_.outcome() != model::Forecast::FITS) return out_;
         pinned ? keep_reserved_devices() : prefer_own_capacity();
@@ -198,6 +200,21 @@ class Forecaster {
             (try_start(times[at]) ? fits : too_early) = at;
         }
         return fits < times.size();
+    }
+
+    // Moves a reservation that waits only for an absent node, if other nodes are free earlier. Returns true if
+    // it has moved.
+    bool leave_absent_node(size_t count) {
+        const auto decides_start = [&](const Candidate& one) {
+            return nodes_->is_away(one) && one.availability.away_until == out_.start() &&
+                   reserves_node(out_, one.node->id());
+        };
+        if (std::ranges::none_of(nodes_->candidates(), decides_start)) return false;
+        const int64_t return_time = out_.start();
+        auto kept = std::tuple(out_, quota_decides_, reclaims_);
+        if (search(count) && out_.start() < return_time) return true;
+        std::tie(out_, quota_decides_, reclaims_) = std::move(kept);
+        return false;
     }
 
     // What another quota's guarantee covers usually goes to that quota's next job, and the job's own quota

@@ -108,16 +108,9 @@ bool Client::kill_agent() {
             if (shutting_down_ && agent::StopRequest::load(record).kind() == agent::StopRequest::Shutdown)
                 for (auto& process : ledger.attempts.at(id).processes)
                     process.told_to_stop |= process.running && process.task == task;
-    if (last_written_) {
-        // An end that is neither stored nor reported is unknown, and so is the signal that caused it.
-        for (const auto& [id, runner] : runners) {
-            if (runner->attempt.reported_at != 0) continue;
-            runner->attempt.repeat_allowed = true;
-            runner->attempt.stop_forgotten = true;
-        }
-        store = *std::exchange(last_written_, std::nullopt);
-        model::remove_conditions(node_, model::ConditionKind::StateUnwritable);
-    }
+    // The next agent starts on a repaired disk, and commits what this one could not.
+    last_written_.reset();
+    model::remove_conditions(node_, model::ConditionKind::StateUnwritable);
     runners.clear();
     memory_ = {};
     ++agents_;
@@ -135,6 +128,11 @@ bool Client::power_off() {
             if (last_written_ && runner->attempt.reported_at == 0 && process.ended_at >= disk_broke_at_ &&
                 std::exchange(process.told_to_stop, false))
                 process.exit_code.reset();
+    if (last_written_) {
+        for (const auto& [id, runner] : runners)
+            runner->attempt.repeat_allowed |= runner->attempt.reported_at == 0;
+        store = *last_written_;
+    }
     ++boots_;
     return kill_agent();
 }

@@ -41,7 +41,6 @@ struct Attempt {
     bool released = false;        // an operator or a restore gave it up
     bool abandoned = false;       // likewise, but not merely by a stop or a drain
     bool collected = false;       // the servers had removed it when a restore brought it back
-    bool stop_forgotten = false;  // its agent died with a broken disk, before it could report the end
     bool stop_allowed = false, repeat_allowed = false;
     bool has_disk = false, inherited_disk = false;
     int64_t reported_at = 0;  // when the servers stored its end

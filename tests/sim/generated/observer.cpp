@@ -260,13 +260,7 @@ void Observer::check_index(const model::Job& job, const model::RunIndex& range, 
         if (!attempt.alloc || attempt.job_id != job.id()) continue;
         failed |= (attempt.slot == slot || !gang.empty()) && attempt.has_failed_process();
         if (attempt.slot != slot) continue;
-        const auto exited_cleanly = [](const Process& one) {
-            return one.task == "main" && one.exit_code == 0;
-        };
-        const bool looks_successful =
-            attempt.stop_forgotten && std::ranges::any_of(attempt.processes, exited_cleanly);
-        succeeded |= (attempt.succeeded() || looks_successful) &&
-                     (job.stop() || release_of(attempt.alloc->job()) == release_of(job));
+        succeeded |= attempt.succeeded() && (job.stop() || release_of(attempt.alloc->job()) == release_of(job));
         must_succeed |= !attempt.unreachable && ledger.success_binds(attempt);
     }
 
