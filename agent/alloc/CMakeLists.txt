@@ -22,6 +22,7 @@ drover_room(NAME agent_alloc_machine ROOM agent PCH FULL DEPS base model SUBS ag
     alloc_machine_stop.cpp
     alloc_spec.cpp
     node_fault.cpp
+    serving.cpp
     start_gate.cpp
 )
 drover_test(NAME agent_alloc_machine PCH FULL DEPS agent_alloc_machine
@@ -29,6 +30,7 @@ drover_test(NAME agent_alloc_machine PCH FULL DEPS agent_alloc_machine
     alloc_machine_crash_test.cpp
     alloc_machine_shutdown_test.cpp
     alloc_machine_test.cpp
+    serving_test.cpp
 )
 
 drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS agent_alloc_machine agent_network

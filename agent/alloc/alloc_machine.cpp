@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "agent/alloc/serving.h"
 #include "agent/task/events.h"
 #include "base/backoff.h"
 #include "base/clock.h"
@@ -64,6 +65,13 @@ void AllocMachine::write_status(const std::vector<TaskView>& tasks, model::Alloc
     report.set_client_status(std::move(current.status));
     report.set_client_description(std::move(current.description));
     report.set_end_cause(end_cause(tasks));
+    // Batch work reports only that it has no process after a reboot, so that a running duplicate is kept.
+    const auto is_gone = [](const TaskView& task) { return task.running && task.rebooted; };
+    report.clear_serving();
+    if (!spec_.serving_checks && std::ranges::none_of(tasks, is_gone)) return;
+    auto seen = tasks;
+    for (auto& task : seen) task.restarting = restarting(task) || shutdown_.has_value();
+    *report.mutable_serving() = assess_serving(seen, checks_, spec_.serving_checks.value_or(0));
 }
 
 bool AllocMachine::serving(const std::vector<TaskView>& tasks) const {

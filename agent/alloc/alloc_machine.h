@@ -65,6 +65,8 @@ struct AllocSpec {
     std::string deployment_id;
     model::AllocDeploymentStatus deployment_status;  // as last received from the servers
     std::optional<HealthRules> health;               // unset if health is not tracked
+    // How many checks decide whether it serves. Unset for batch work, which does not report that.
+    std::optional<int> serving_checks;
     // The run schedule of each task, by task name. An entry holds an error if this node lacks the schedule's
     // time zone, or if an older drover version accepted an invalid schedule.
     std::map<std::string, Result<model::RunSchedule>> schedules;
@@ -198,7 +200,7 @@ class AllocMachine {
     // Returns the desired state of the tasks.
     Wanted wanted() const;
     ClientStatus status(const std::vector<TaskView>& tasks) const;
-    // Sets the client status, its description and the cause of the end.
+    // Sets the client status, its description, the cause of the end, and whether the allocation serves.
     void write_status(const std::vector<TaskView>& tasks, model::Allocation& report) const;
     // Returns when the time limit ends, assuming that it begins now if it has not yet. 0 without a limit.
     int64_t deadline(int64_t now_ns) const;

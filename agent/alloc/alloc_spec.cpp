@@ -115,6 +115,8 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_ti
     spec.warning_signal = group->warning().signal();
     spec.warning_before_ns = group->warning().before();
     spec.health = health_rules(alloc, *group);
+    if (!model::runs_to_completion(alloc.job().type()))
+        spec.serving_checks = group->update().health_check() == "checks" ? count_checks(*group) : 0;
     for (const auto& task : group->tasks())
         if (task.has_schedule()) spec.schedules.emplace(task.name(), model::RunSchedule::of(task));
     return spec;

@@ -295,12 +295,14 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     // Those wait for one with another status, or for batch_max_ns. In a burst of starts those of pending
     // allocations wait up to kPendingWaitsNs: most are outdated by then.
     bool has_news(const model::Allocation& update) {
-        const auto known = told.try_emplace(update.id(), model::kAllocClientPending).first;
-        const bool changed = known->second != update.client_status();
+        const auto known =
+            told.try_emplace(update.id(), model::kAllocClientPending, model::Serving::NO_PROCESS).first;
+        const Standing now(update.client_status(), update.serving().state());
+        const bool changed = known->second != now;
         if (model::client_terminal(update))
             told.erase(known);
         else
-            known->second = update.client_status();
+            known->second = now;
         return changed || update.deployment_status().has_healthy();
     }
 
@@ -409,7 +411,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     bool flushing = false;
     int64_t flush_delay = 0;  // that the timer was set to; 0: not set
     bool news = false;        // among those pending
-    std::map<std::string, std::string> told;  // client status of living allocations, pending at first
+    using Standing = std::pair<std::string, model::Serving::State>;  // with the client status
+    std::map<std::string, Standing> told;  // of living allocations, pending at first
     int last_batch = 0;
     int64_t last_batch_at = 0;
     int64_t all_sent_at = 0;  // or when the first of those that wait came

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "model/check_text.h"
+
 namespace drover::agent {
 
 void CheckResults::set(const std::string& alloc_id, CheckReport check) {
@@ -33,6 +35,14 @@ ChecksView CheckResults::healthy(const std::string& alloc_id) const {
     const auto found = checks_.find(alloc_id);
     if (found == checks_.end()) return out;
     for (const auto& [id, check] : found->second) {
+        if (!check.answered) continue;
+        ++out.answered;
+        const auto& shown = check.status;
+        const auto describe = [&] {
+            return model::failing_check_text(shown.service(), shown.check(), shown.output());
+        };
+        if (out.critical.empty() && shown.status() == "failure") out.critical = describe();
+        if (out.hiding.empty() && check.passing_only && shown.status() != "success") out.hiding = describe();
         if (check.healthy_since_ns == 0) continue;
         ++out.healthy;
         out.since_ns = std::max(out.since_ns, check.healthy_since_ns);

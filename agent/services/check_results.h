@@ -15,6 +15,8 @@ struct CheckReport {
     model::AllocCheckStatus status;
     // The unix time since which the check has counted as healthy for deployments, or 0 if it does not.
     int64_t healthy_since_ns = 0;
+    bool answered = false;  // it has a result, and `on_update` does not ignore it
+    bool passing_only = false;
 };
 
 class CheckResults {

@@ -139,8 +139,8 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     const auto found = checks_.find(result.id);
     if (found == checks_.end()) return;
     auto& check = found->second;
-    const bool began_failing = result.status == CheckStatus::Critical &&
-                               (check.result.time_ns == 0 || check.result.status != result.status);
+    const bool is_new_status = check.result.time_ns == 0 || check.result.status != result.status;
+    const bool began_failing = is_new_status && result.status == CheckStatus::Critical;
     check.result = result;
     if (owner_.redact) check.result.output = owner_.redact(result.output);
     const bool was_healthy = check.healthy_since_ns != 0;
@@ -161,7 +161,7 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     const std::string why = fmt::format("service {:?} is {}: {}", entry.resolved.row.service_name(),
                                         check_status_text(result.status), check.result.output);
     // These callbacks come last, because either may call end(), which invalidates `check` and `entry`.
-    if (healthy != was_healthy) owner_.health_changed();
+    if (is_new_status || healthy != was_healthy) owner_.health_changed();
     if (restart) owner_.restart(why);
 }
 
@@ -210,6 +210,8 @@ void ServiceSet::store_result(const KnownCheck& check) const {
     const auto& spec = check.definition.spec;
     CheckReport out;
     out.healthy_since_ns = check.healthy_since_ns;
+    out.answered = check.result.time_ns != 0 && spec.on_update() != "ignore";
+    out.passing_only = entries_.at(check.service).resolved.row.passing_only();
     auto& shown = out.status;
     shown.set_id(check.result.id);
     shown.set_check(spec.name());

@@ -238,7 +238,8 @@ class Store::Impl {
             saved.set_record(write.bytes);
         }
         if (const auto saved = pending_file_.save(pending); !saved)
-            log::warn(kComponent, "cannot keep state for the next agent", {{"error", saved.error().message()}});
+            log::warn(kComponent, "cannot keep state for the next agent",
+                      {{"error", saved.error().message()}});
     }
 
     Status load_claims() {

@@ -12,12 +12,11 @@ namespace drover::daemon {
 namespace {
 
 constexpr int64_t kAfterDeadlineNs = 2 * kMinute;  // for the client to end what the servers give up on
-constexpr const char* kLeaveMessage = "the agent leaves";
 
 bool drained_by_operator(const model::Node& node) {
     const auto& meta = node.last_drain().meta();
     return node.last_drain().status() == "complete" &&
-           (!meta.contains("message") || meta.at("message") != kLeaveMessage);
+           (!meta.contains("message") || meta.at("message") != model::kShutdownDrainMessage);
 }
 
 bool nothing_runs(const cluster::AllocGetManyResponse& allocs, bool ignore_system_jobs) {
@@ -52,7 +51,7 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
     drain.mutable_write()->set_auth_token(secret);
     drain.mutable_drain_spec()->set_deadline(deadline_ns);
     drain.mutable_drain_spec()->set_ignore_system_jobs(how.ignore_system_jobs());
-    (*drain.mutable_meta())["message"] = kLeaveMessage;
+    (*drain.mutable_meta())["message"] = model::kShutdownDrainMessage;
     DROVER_CHECK(ports::call_sync<cluster::NodeUpdateResponse>(cluster, "Node.UpdateDrain", drain));
     const int64_t begin = mono_now();
     bool logged = false;

@@ -22,7 +22,7 @@ const Names& skipped() {
           "private_environment", "version_tag", "reschedule", "migrate", "task_groups"}},
         {"TaskGroup", {"name", "tasks"}},
         {"Task", {"name", "restart_policy"}},
-        {"UpdateStrategy", {"stagger"}},
+        {"UpdateStrategy", {"stagger", "replaces_all"}},
         {"NetworkResource", {"device", "cidr", "ip", "mbits"}},
         {"ScalingPolicy", {"id", "namespace", "target", "create_index", "modify_index"}},
     };

@@ -42,6 +42,8 @@ inline constexpr std::string_view kNodeStatusDown = "down";
 inline constexpr std::string_view kNodeStatusDisconnected = "disconnected";
 inline constexpr std::string_view kNodeEligible = "eligible";
 inline constexpr std::string_view kNodeIneligible = "ineligible";
+// The metadata `message` of a drain that a node starts at its own shutdown.
+inline constexpr std::string_view kShutdownDrainMessage = "the agent leaves";
 
 inline constexpr std::string_view kAllocDesiredRun = "run";
 inline constexpr std::string_view kAllocDesiredStop = "stop";

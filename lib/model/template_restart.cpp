@@ -10,7 +10,9 @@
 
 namespace drover::model {
 
-bool uses_rolling_restart(const TaskGroup& group) {
+namespace {
+
+bool is_implied_update(const UpdateStrategy& update) {
     static const UpdateStrategy kImpliedUpdate = [] {
         Job job;
         job.set_type(std::string(kJobTypeService));
@@ -18,9 +20,20 @@ bool uses_rolling_restart(const TaskGroup& group) {
         canonicalize_api(job);
         return job.task_groups(0).update();
     }();
+    return same_message(update, kImpliedUpdate);
+}
+
+}  // namespace
+
+bool has_written_update(const Job& submitted, const TaskGroup& group) {
+    if (group.has_update()) return !is_implied_update(group.update());
+    return submitted.has_update() && !is_implied_update(submitted.update());
+}
+
+bool uses_rolling_restart(const TaskGroup& group) {
     const auto& update = group.update();
     if (update.has_template_deadline() && update.template_deadline() == 0) return false;
-    return update.max_parallel() > 0 && !same_message(update, kImpliedUpdate);
+    return update.max_parallel() > 0 && !is_implied_update(update);
 }
 
 int64_t template_deadline(const TaskGroup& group) {

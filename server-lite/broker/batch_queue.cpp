@@ -423,8 +423,7 @@ BatchQueue::Waiting* BatchQueue::next_outdated_holder(const State& state) {
     for (const auto& id : reserving_) {
         auto* holder = find(id);
         if (holder->forecast->holds_guarantee() &&
-            holder->basis != forecast_basis(*holder->forecast, state) &&
-            defers_claim(*holder, state))
+            holder->basis != forecast_basis(*holder->forecast, state) && defers_claim(*holder, state))
             return holder;
     }
     return nullptr;

@@ -12,6 +12,7 @@
 #include "server-lite/scheduler/reconcile/gang_incident.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/scheduler/reconcile/rollout.h"
+#include "server-lite/serving/surge.h"
 
 namespace drover::server {
 namespace {
@@ -37,10 +38,17 @@ bool proves_fallback(const State& state, const AllocRecord& record, const model:
     return job && is_of_version(*latest, *job) && !is_of_version(*latest, *record.job);
 }
 
+// Returns true if the report lets an allocation stop that a drain has kept for this one.
+bool ends_surge(const State& state, const AllocRecord& record, const model::Allocation& update) {
+    return update.deployment_status().healthy() && !record.brief.healthy.value_or(false) &&
+           surged_predecessor(state, record);
+}
+
 // An agent that could not store an allocation's end may report another one after a reboot.
 bool retracts_end(const AllocRecord& record, const model::Allocation& update) {
     const auto& known = record.brief;
-    if (known.client_status != model::kAllocClientComplete || known.end_cause == model::END_NONE) return false;
+    if (known.client_status != model::kAllocClientComplete || known.end_cause == model::END_NONE)
+        return false;
     return update.client_status() != model::kAllocClientComplete ||
            (update.end_cause() != model::END_NONE && update.end_cause() != known.end_cause);
 }
@@ -50,6 +58,8 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
                             int64_t now) {
     if (proves_fallback(state, record, update)) return model::kTriggerDeploymentWatcher;
     const auto& known = record.brief;
+    if (ends_surge(state, record, update) && state.job(known.ns, known.job_id))
+        return model::kTriggerNodeDrain;
     const bool is_back = known.client_status == model::kAllocClientUnknown;
     const bool fails = update.client_status() == model::kAllocClientFailed &&
                        known.client_status != model::kAllocClientFailed;
@@ -78,7 +88,8 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
     if (known.server_terminal)
         return (ends || was_lost) && model::lacks_successor(*record.alloc) ? model::kTriggerAllocStop : "";
     if (was_stopped) return model::kTriggerAllocStop;
-    if (model::runs_on_every_node(job->type())) return {};
+    if (model::runs_on_every_node(job->type()))
+        return fails && job->type() == model::kJobTypeSystem ? model::kTriggerRetryFailedAlloc : "";
     // Even without reschedule attempts, the scheduler must release what the gang holds.
     if (fails && (model::recovers_together(*record.job, name) || model::recovers_together(*job, name)))
         return model::kTriggerRetryFailedAlloc;

@@ -79,6 +79,10 @@ JobBlocker diagnose_checks(const State& state, const model::Job& job) {
             return {JobBlocker::Cause::Check, summary_line(text), 0, service->alloc_id(),
                     service->task_name()};
         }
+    for (const auto& record : state.job_allocs(job.namespace_(), job.id()))
+        if (has_failing_check(*record))
+            return {JobBlocker::Cause::Check, summary_line(serving_of(state, *record).failing_check()), 0,
+                    std::string(record->brief.id)};
     return {};
 }
 

@@ -111,12 +111,14 @@ model::JobHealth own_health(const State& state, const model::Job& job, bool defe
 
     std::map<std::string_view, GroupCounts> groups;
     std::set<std::string> unhealthy;
+    HealthFacts facts;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         if (record->brief.server_terminal) return;
         count_alloc(state, job, *record, groups[record->alloc.task_group()]);
-        if (awaits_restart(*record)) unhealthy.emplace(record->brief.id);
+        const bool restarts = awaits_restart(*record);
+        facts.restarting |= restarts;
+        if (restarts || has_failing_check(*record)) unhealthy.emplace(record->brief.id);
     });
-    HealthFacts facts{.restarting = !unhealthy.empty()};
     for (const auto& service : failing_services(state, job)) unhealthy.insert(service->alloc_id());
     health.set_unhealthy(std::ssize(unhealthy));
     const auto summary = state.summary(job.namespace_(), job.id());

@@ -31,6 +31,7 @@ drover_server_module(
     job/job_version_endpoint.cpp
     job/limit_raise_check.cpp
     job/nomad_defaults.cpp
+    job/outage_notes.cpp
     job/queue_endpoint.cpp
     job/restart_endpoint.cpp
     job/run_endpoint.cpp

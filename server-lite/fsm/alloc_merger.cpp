@@ -7,6 +7,7 @@
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/runs/attempts.h"
+#include "server-lite/serving/serving.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 #include "server-lite/state/pending_eval.h"
@@ -71,6 +72,11 @@ void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, con
         accept_node_fault(w_.state(), *known, *held.mutable_alloc());
     else if (source_ == Source::Node || !has(w_.state(), Feature::NodeFaults))
         held.mutable_alloc()->clear_node_fault();
+    if (!has(w_.state(), Feature::Serving)) held.mutable_alloc()->clear_serving();
+    if (const auto known = w_.state().alloc(seen.id());
+        known && source_ == Source::Node && seen.has_serving())
+        *held.mutable_alloc()->mutable_serving() =
+            next_serving(w_.state(), *known, seen.serving(), w_.time());
     if (seen.node_id() != node.id() || seen.create_index() == 0) return;
     if (const auto record = w_.state().alloc(seen.id())) {
         if (record->brief.node_id == node.id()) update(record, seen);
@@ -104,6 +110,7 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
             alloc.set_client_description(seen.client_description());
             alloc.set_end_cause(seen.end_cause());
             *alloc.mutable_task_states() = seen.task_states();
+            copy_serving(seen, alloc);
         });
     if (record->brief.client_terminal) return;
     // A node's regular updates can overtake its inventory.
@@ -116,6 +123,7 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
             alloc.set_end_cause(seen.end_cause());
             alloc.set_node_fault(seen.node_fault());
             *alloc.mutable_task_states() = seen.task_states();
+            copy_serving(seen, alloc);
             if (source_ == Source::Servers) *alloc.mutable_alloc_states() = seen.alloc_states();
             if (seen.deployment_id() != alloc.deployment_id() || !seen.deployment_status().has_healthy())
                 return;

@@ -7,6 +7,7 @@
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/run_results.h"
+#include "server-lite/serving/serving.h"
 #include "server-lite/serving/stop_budget.h"
 #include "server-lite/state/feature_level.h"
 
@@ -75,6 +76,7 @@ void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr&
     alloc.set_end_cause(old.end_cause());
     alloc.set_node_fault(old.node_fault());
     *alloc.mutable_task_states() = old.task_states();
+    copy_serving(old, alloc);
     alloc.set_next_allocation(old.next_allocation());
     alloc.set_client_status(old.client_status());
     alloc.set_client_description(old.client_description());
@@ -118,7 +120,8 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
     AllocFields replaced =
         alloc_fields({Allocation::kClientStatusFieldNumber, Allocation::kClientDescriptionFieldNumber,
                       Allocation::kTaskStatesFieldNumber, Allocation::kModifyIndexFieldNumber,
-                      Allocation::kModifyTimeFieldNumber, Allocation::kEndCauseFieldNumber});
+                      Allocation::kModifyTimeFieldNumber, Allocation::kEndCauseFieldNumber,
+                      Allocation::kServingFieldNumber});
     patch.Clear();
     accept_node_fault(w.state(), found, update);
     patch.set_node_fault(update.node_fault());
@@ -130,6 +133,8 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
     if (patch.end_cause() == model::END_TIMED_OUT && found.brief.stop_reason == model::STOP_GANG_REQUEUED &&
         has(w.state(), Feature::VoidDeadlines))
         patch.set_end_cause(model::END_STOPPED);
+    if (update.has_serving() && has(w.state(), Feature::Serving))
+        *patch.mutable_serving() = next_serving(w.state(), found, update.serving(), w.time());
     patch.set_client_status(update.client_status());
     patch.set_client_description(update.client_description());
     patch.mutable_task_states()->swap(*update.mutable_task_states());

@@ -15,6 +15,7 @@
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/serving/canaries.h"
 #include "server-lite/serving/capacity_wait.h"
+#include "server-lite/serving/serving.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
@@ -74,6 +75,20 @@ JobPtr stable_version(const State& state, const model::Deployment& deployment) {
     for (const auto& job : state.job_versions(deployment.namespace_(), deployment.job_id()))
         if (job->stable() && job->version() != deployment.job_version()) return job;
     return nullptr;
+}
+
+// Returns true if the update has stopped allocations of the group, none is serving, and a revert can end
+// that.
+bool has_caused_outage(const State& state, const model::Deployment& deployment, const std::string& name) {
+    if (!deployment.task_groups().at(name).auto_revert() || !stable_version(state, deployment)) return false;
+    if (waits_for_nodes(state)) return false;  // after a restore, it is not known yet what serves
+    bool has_stopped = false;
+    for (const auto& record : state.job_allocs(deployment.namespace_(), deployment.job_id())) {
+        if (record->alloc.task_group() != name) continue;
+        if (is_serving(state, *record)) return false;
+        has_stopped |= record->brief.deployment_id == deployment.id() && updated_predecessor(state, *record);
+    }
+    return has_stopped;
 }
 
 // Returns true if the progress deadline counts for the group. It begins with the first placement, or before
@@ -166,6 +181,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
             const auto group = deployment->task_groups().find(alloc.task_group());
             if (group != deployment->task_groups().end() &&
                 (group->second.progress_deadline() == 0 ||
+                 has_caused_outage(*state, *deployment, group->first) ||
                  attempts_used_up(*job, alloc, replica_.runtime.unix_now()))) {
                 seen.failing = true;
                 return fail(*state, *deployment, "Failed due to unhealthy allocations", group->first);

@@ -137,7 +137,11 @@ bool Drainer::move_some(const std::string& node_id) {
     for (const auto& record :
          (drains ? next_to_drain : next_to_evacuate)(*state, *node, replica_.runtime.unix_now())) {
         const auto& alloc = *record->alloc;
-        (*move.mutable_transitions())[alloc.id()].set_migrate(true);
+        auto& transition = (*move.mutable_transitions())[alloc.id()];
+        if (drains && should_surge(*state, *node, record, replica_.runtime.unix_now()))
+            transition.set_replace_first(true);
+        else
+            transition.set_migrate(true);
         if (!jobs.insert({alloc.namespace_(), alloc.job_id()}).second) continue;
         const auto job = state->job(alloc.namespace_(), alloc.job_id());
         *move.add_evals() = new_eval(replica_.runtime, job ? *job : *record->job, model::kTriggerNodeDrain);

@@ -39,6 +39,13 @@ bool disk_awaits_successor(const AllocRecord& record, const JobPtr& job, int64_t
     return record.brief.server_terminal ? lacks_successor(*record.alloc) : !record.brief.over;
 }
 
+// The replacement of a system job's failed allocation inherits its delay.
+bool awaits_system_retry(const State& state, const AllocRecord& record, const JobPtr& job) {
+    if (!job || job->type() != model::kJobTypeSystem || !is_failed_replica(record)) return false;
+    const auto retry = state.eval(record.alloc->followup_eval_id());
+    return retry && !model::eval_terminal(retry->status());
+}
+
 // An allocation cannot be collected while its client may run it or while rescheduling still needs it.
 bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cutoff) {
     if (!record.brief.client_terminal || record.brief.modify_time > cutoff) return false;
@@ -121,7 +128,7 @@ struct Collector {
         for (const auto& record : state.eval_allocs(e.id())) {
             const bool old = keep && !is_of_run(state, *job, *record);
             if ((keep && !old) || !alloc_collectible(*record, job, cutoff) || is_volume_claim(record, job) ||
-                needed_for_handover(state, *record))
+                needed_for_handover(state, *record) || awaits_system_retry(state, *record, job))
                 all = false;
             else
                 allocs.emplace(record->brief.id);

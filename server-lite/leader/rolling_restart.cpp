@@ -94,7 +94,8 @@ void RollingRestart::record_progress(const JobId& id, const std::string& name) {
     watched_.erase(key);
     if (granting_.contains(key)) return watch_group(id, name);
     const auto state = replica_.store.snapshot();
-    const auto job = state->job(id.first, id.second);
+    auto job = state->job(id.first, id.second);
+    if (job) job = version_to_run(*state, job);
     const auto* group = job ? model::find_group(*job, name) : nullptr;
     if (!group) return;
     const int64_t now = replica_.runtime.unix_now();
@@ -169,7 +170,11 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
                       {StopOperation::Restart, now, now - std::max(waited, caller_waited),
                        by_template && waited >= model::template_deadline(group)},
                       about_to_restart);
-    if (by_template && budget.is_free(record)) return {};
+    // An operator restarts one allocation at a time, and does not wait for those that were not serving.
+    const bool is_free = budget.is_free(record);
+    if (is_free &&
+        (!by_template || !records_restarts(state) || budget.remaining_unproven(record) == INT64_MAX))
+        return {};
     if (!records_restarts(state))
         for (const auto& replica : replicas_of(state, job, group))
             if (is_down(state, group, *replica.record, now)) budget.take(*replica.record);
@@ -198,7 +203,10 @@ void RollingRestart::take(const std::string& alloc_id, Cause cause, const Done& 
         return turn.second.settles_at + kRequestLapseNs <= replica_.runtime.mono_now();
     });
     Decision decision;
-    if (const auto granting = granting_.find(group); granting != granting_.end())
+    // A new process could take back a lock that the allocation has lost to its replacement.
+    if (cause == Cause::Template && record->brief.terminal())
+        decision = {.held_by = alloc_id, .reason = "the allocation has been stopped"};
+    else if (const auto granting = granting_.find(group); granting != granting_.end())
         decision = {.held_by = granting->second, .reason = "another restart is being granted"};
     else if (spec)
         decision = decide(*state, *job, *spec, *record, cause, waited, now);

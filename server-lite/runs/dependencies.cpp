@@ -9,6 +9,7 @@
 #include "model/status.h"
 #include "server-lite/runs/derived_results.h"
 #include "server-lite/runs/runs.h"
+#include "server-lite/serving/service_replicas.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -131,11 +132,6 @@ const model::DependencyStatus* recorded_status(const SummaryPtr& summary,
 }
 
 }  // namespace
-
-model::Job without_counts(model::Job job) {
-    for (auto& group : *job.mutable_task_groups()) group.clear_count();
-    return job;
-}
 
 JobPtr version_kept_running(const State& state, const model::Job& job) {
     if (unmet_dependencies(state, job).empty()) return nullptr;

@@ -28,9 +28,6 @@ std::string_view job_outcome(const State& state, const JobId& id, const model::J
 Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,
                                                                   int64_t now);
 
-// Returns a copy that compares equal to the job's scaled versions.
-model::Job without_counts(model::Job job);
-
 // Add a summary's waiting dependencies to State::dependents, and remove them.
 void index_dependencies(State& state, const model::JobSummary& summary);
 void unindex_dependencies(State& state, const model::JobSummary& summary);

@@ -9,6 +9,8 @@
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/serving/drains.h"
 #include "server-lite/serving/serving.h"
+#include "server-lite/serving/surge.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -37,6 +39,7 @@ bool others_are_leaving(const State& state, const model::Node& node) {
     return std::ranges::any_of(state.node_allocs(node.id()), [&](const AllocPtr& record) {
         if (drains_last(*record)) return false;
         if (model::runs_to_completion(record->job->type())) return !record->brief.client_terminal;
+        if (has_surged(*record->alloc)) return true;
         if (!record->alloc->desired_transition().migrate()) return false;
         const auto next = state.alloc(record->alloc->next_allocation());
         return !record->brief.client_terminal ||
@@ -100,7 +103,7 @@ std::vector<AllocPtr> drainable_allocs(const State& state, const std::string& no
     auto records = state.node_allocs(node_id);
     std::erase_if(records, [](const AllocPtr& record) {
         return record->brief.terminal() || model::runs_to_completion(record->job->type()) ||
-               !stays_on_node(*record->alloc) || drains_last(*record);
+               !stays_on_node(*record->alloc) || drains_last(*record) || has_surged(*record->alloc);
     });
     return records;
 }
@@ -125,6 +128,10 @@ std::vector<AllocPtr> next_to_drain(const State& state, const model::Node& node,
             next.insert(next.end(), one.records.begin(), one.records.end());
             continue;
         }
+        // An allocation that is still marked after the evaluation has found no room, and stops first after
+        // all.
+        const auto is_marked = [](const AllocPtr& record) { return awaits_surge(*record->alloc); };
+        if (std::ranges::any_of(one.records, is_marked) && awaits_scheduling(state, *one.job)) continue;
         StopBudget budget(state, *one.job, *one.group, {StopOperation::Drain, now});
         budget.sort(one.records);
         for (const auto& record : one.records) {
@@ -141,6 +148,14 @@ std::vector<AllocPtr> next_to_drain(const State& state, const model::Node& node,
     if (single.size() < remaining.size())
         std::erase_if(allowed, [&](const AllocPtr& one) { return single.contains(one); });
     return allowed;
+}
+
+bool should_surge(const State& state, const model::Node& node, const AllocPtr& record, int64_t now) {
+    const auto one = by_group(state, {record}).begin()->second;
+    return has(state, Feature::Surge) && one.group && accepts_surge(*one.group) &&
+           accepts_surge(group_of(*record)) && !record->alloc->desired_transition().replace_first() &&
+           !record->alloc->deployment_status().canary() && is_serving(state, *record) &&
+           find_unmovable(state, node, {record}, now).empty();
 }
 
 std::vector<AllocPtr> allocs_to_evacuate(const State& state, const model::Node& node) {

@@ -17,6 +17,9 @@ std::map<AllocPtr, std::string> find_unmovable(const State& current, const model
 // since these may need them to start. A group's only replica is the very last.
 std::vector<AllocPtr> next_to_drain(const State& state, const model::Node& node, int64_t now);
 
+// Returns true if the drain should start the replacement of one of those first.
+bool should_surge(const State& state, const model::Node& node, const AllocPtr& record, int64_t now);
+
 // Returns the service allocations that have a device which the node asks them to leave.
 std::vector<AllocPtr> allocs_to_evacuate(const State& state, const model::Node& node);
 // Returns those of them that may leave now. One that fits nowhere else stays, since its device still works.

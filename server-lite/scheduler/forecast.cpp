@@ -202,8 +202,8 @@ class Forecaster {
         return fits < times.size();
     }
 
-    // Moves a reservation that waits only for an absent node, if other nodes are free earlier. Returns true if
-    // it has moved.
+    // Moves a reservation that waits only for an absent node, if other nodes are free earlier. Returns true
+    // if it has moved.
     bool leave_absent_node(size_t count) {
         const auto decides_start = [&](const Candidate& one) {
             return nodes_->is_away(one) && one.availability.away_until == out_.start() &&

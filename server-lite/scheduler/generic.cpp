@@ -18,6 +18,8 @@
 #include "server-lite/scheduler/reconcile/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
+#include "server-lite/serving/drains.h"
+#include "server-lite/serving/surge.h"
 
 namespace drover::server::detail {
 namespace {
@@ -78,7 +80,9 @@ class Placements {
                     place_gang(gang.key(), gang.mapped());
                 continue;
             }
-            const bool moved = wish.previous && wish.previous->alloc->desired_transition().migrate();
+            const bool moved =
+                wish.previous && !is_stranded(work_.state, *wish.previous) &&
+                (wish.previous->alloc->desired_transition().migrate() || awaits_surge(*wish.previous->alloc));
             const bool updated = makes_room(wish) && !wish.reschedule;
             if (place(wish))
                 count_update(wish);
@@ -127,6 +131,15 @@ class Placements {
                                        plan_.placements_size() >= queue.allocations_max();
         if (has_had_its_share || !queue.only_covered()) return has_had_its_share;
         return !work_.placer->is_covered({.group = wish.group, .rest_of_gang = rest_of_gang}, option);
+    }
+
+    // After a cancelled drain, a later replacement can return to the node of the allocation that serves for
+    // it. A client starts it only once that has stopped.
+    void end_surge_on(std::string_view node_id, const AllocRecord& previous) {
+        const auto old = surged_predecessor(work_.state, previous);
+        if (old && old->brief.node_id == node_id &&
+            !std::ranges::contains(plan_.stops(), old->brief.id, &cmd::AllocStop::alloc_id))
+            plan_stop(work_, *old, model::STOP_MIGRATING);
     }
 
     // False: there was no room.
@@ -182,6 +195,8 @@ class Placements {
                 remove_reschedules(*alloc.mutable_reschedule_tracker(), wish.excused_reschedules);
         }
         if (wish.stop) plan_stop(work_, *wish.stop->alloc, wish.stop->reason, wish.stop->client_status);
+        if (wish.previous && work_.job->type() == model::kJobTypeService)
+            end_surge_on(alloc.node_id(), *wish.previous);
         // The leader accepts plans node by node, which could stop a replica and refuse its replacement.
         if (makes_room(wish) && rolls(group) && alloc.node_id() != wish.stop->alloc->brief.node_id)
             plan_.set_all_at_once(true);

@@ -35,7 +35,8 @@ bool handles_trigger(std::string_view type, std::string_view trigger) {
                        model::kTriggerDeploymentWatcher, model::kTriggerScaling, model::kTriggerReconnect,
                        model::kTriggerMaxDisconnectTimeout, model::kTriggerMaxPlans, kTriggerRestore})
         if (trigger == known) return true;
-    return type == model::kJobTypeSysBatch && trigger == model::kTriggerPeriodicJob;
+    if (type == model::kJobTypeSysBatch) return trigger == model::kTriggerPeriodicJob;
+    return trigger == model::kTriggerRetryFailedAlloc || trigger == kTriggerRescheduleDelay;
 }
 
 model::Evaluation blocked_eval(const model::Evaluation& of, const Placer* placer, uint64_t snapshot_index,

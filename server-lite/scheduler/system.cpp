@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // System and sysbatch jobs: one allocation of each group on every node that suits.
+#include "model/canonicalize.h"
 #include "model/endings.h"
 #include "model/equal.h"
 #include "model/implied.h"
@@ -19,6 +20,7 @@
 #include "server-lite/scheduler/reconcile/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
+#include "server-lite/serving/serving.h"
 
 namespace drover::server::detail {
 namespace {
@@ -29,6 +31,7 @@ struct Sorted {
     std::vector<AllocPtr> in_place;
     std::vector<PlaceWish> replace;
     std::vector<LaterWish> later;
+    bool matches_no_node = false;  // the job's version, which is then most likely a mistake
 };
 
 PlaceWish replacement(const model::TaskGroup& group, const AllocPtr& record) {
@@ -50,6 +53,16 @@ bool is_taken_off(const model::Job& job, const model::TaskGroup& group, const mo
         });
     };
     return excludes(job) || excludes(group) || std::ranges::any_of(group.tasks(), excludes);
+}
+
+bool matches_no_node(const Work& work, const model::TaskGroup& group) {
+    bool matches = false;
+    work.state.nodes.each([&](std::string_view, const NodePtr& node) {
+        matches = in_pool(*work.job, *node) && in_datacenters(*work.job, *node) &&
+                  !is_taken_off(*work.job, group, *node);
+        return !matches;
+    });
+    return !matches;
 }
 
 // Returns true if another allocation has the node's share of what must be distinct.
@@ -86,7 +99,8 @@ void settle(Work& work, const Fallback& fallback, const model::TaskGroup& group,
     }
     const bool changed = record->job->job_modify_index() != work.job->job_modify_index();
     // A withheld version neither stops nor changes allocations. The rollout has no room for this replacement.
-    if (changed && fallback.applies(group)) return sorted.replace.push_back(replacement(group, record));
+    if (changed && (fallback.applies(group) || sorted.matches_no_node))
+        return sorted.replace.push_back(replacement(group, record));
     if (!in_pool(*work.job, *node) || !in_datacenters(*work.job, *node)) return stop(model::STOP_NOT_NEEDED);
     if (!changed) {
         desired.set_ignore(desired.ignore() + 1);
@@ -114,6 +128,39 @@ void check_in_place(Work& work, const model::TaskGroup& group, Sorted& sorted) {
     desired.set_in_place_update(desired.in_place_update() + sorted.in_place.size());
 }
 
+// Returns true if the node has no such volume, driver or device at all, rather than one that is unavailable.
+bool lacks_for_good(const Work& work, const model::TaskGroup& group, const model::Node& node) {
+    const auto lacks_volume = [&](const auto& request) {
+        const auto& source = request.second.source();
+        const auto has_name = [&](const auto& volume) { return volume->name() == source; };
+        return request.second.type() != "csi" && !request.second.per_alloc() &&
+               !node.host_volumes().contains(source) &&
+               std::ranges::none_of(work.state.volumes.in(Volumes::ByNode, node.id()), has_name);
+    };
+    const auto lacks_plugin = [&](const model::Task& task) {
+        return !node.drivers().contains(task.driver()) ||
+               (!task.resources().devices().empty() && node.node_resources().devices().empty());
+    };
+    return std::ranges::any_of(group.volumes(), lacks_volume) ||
+           std::ranges::any_of(group.tasks(), lacks_plugin);
+}
+
+// Once the new version is healthy somewhere, the job leaves the nodes that can never run it.
+void leave_unsuitable(Work& work, const Rollout& rollout, const model::TaskGroup& group, Sorted& sorted) {
+    const auto* part = rollout.part_of(group.name());
+    if (!part || part->healthy_allocs() == 0 || rollout.held() || rollout.canaries(group, true) > 0) return;
+    auto& desired = work.desired[group.name()];
+    const auto leave = [&](const PlaceWish& wish) {
+        const auto node = work.state.node(wish.previous->brief.node_id);
+        // What the running version needs must have been there, and may return.
+        if (!lacks_for_good(work, group, *node) || lacks_for_good(work, group_of(*wish.previous), *node))
+            return false;
+        add_stop(work, *wish.previous, model::STOP_NOT_NEEDED);
+        return true;
+    };
+    desired.set_stop(desired.stop() + std::erase_if(sorted.replace, leave));
+}
+
 // A node that accepts no placements keeps the old version. Becoming eligible evaluates the job again.
 void defer_ineligible(Work& work, const model::TaskGroup& group, Sorted& sorted) {
     const size_t deferred = std::erase_if(sorted.replace, [&](const PlaceWish& wish) {
@@ -132,6 +179,17 @@ bool awaits_volumes(const Work& work, const PlaceWish& wish, const std::string& 
     const auto node = work.state.node(node_id);
     return GroupFeasibility(*work.job, *wish.group, &work.state).reason(*node).empty() &&
            volumes.on(*node, NodeUsage{});
+}
+
+// A system job has no reschedule block, and is retried with the default delays of a service.
+const model::TaskGroup& retry_rules() {
+    static const model::TaskGroup kRules = [] {
+        model::Job service;
+        service.add_task_groups();
+        model::canonicalize_api(service);
+        return service.task_groups(0);
+    }();
+    return kRules;
 }
 
 enum class Placing { Done, NoRoom, Unfit };  // Unfit: the node can never take it
@@ -155,6 +213,8 @@ Placing place_on(Work& work, VersionPlacers& placers, const PlaceWish& wish, con
     placers.record(wish, alloc.id());
     if (wish.canary) alloc.mutable_deployment_status()->set_canary(true);
     if (wish.previous) alloc.set_previous_allocation(wish.previous->alloc->id());
+    if (wish.reschedule)
+        *alloc.mutable_reschedule_tracker() = next_tracker(*wish.previous->alloc, retry_rules(), work.now);
     if (wish.stop) plan_stop(work, *wish.stop->alloc, wish.stop->reason);
     work.placer->placed(alloc);
     *work.out.plan.add_placements() = std::move(alloc);
@@ -263,15 +323,24 @@ bool has_finished(const Work& work, const RunResults& results, const model::Task
     return !is_requeued(outcome, group) || (previous && rules_out_its_node(*previous));
 }
 
-// A failure frees capacity, which wakes the job's blocked evaluation. That one waits for other nodes. If it
-// replaced the failed allocation, a broken job would crash in a loop without any delay.
-bool failed_while_blocked(const Work& work, const AllocPtr& previous) {
-    return previous &&
-           (work.eval.triggered_by() == model::kTriggerQueuedAllocs ||
-            work.eval.triggered_by() == model::kTriggerMaxPlans) &&
-           !previous->brief.server_terminal && previous->brief.end_cause == model::END_FAILED &&
-           previous->brief.modify_index > work.eval.create_index() &&
-           work.job->job_modify_index() <= std::max(work.eval.create_index(), previous->brief.create_index);
+// Returns true if a system job's allocation has failed by itself in the current version.
+bool is_retried(const Work& work, const AllocPtr& previous) {
+    return previous && work.job->type() == model::kJobTypeSystem && is_failed_replica(*previous) &&
+           work.job->job_modify_index() <= previous->brief.create_index;
+}
+
+// Returns when the failed allocation is replaced, unless that is now. Only evaluations that a failure can
+// cause must wait, or a broken job would crash in a loop.
+std::optional<int64_t> delayed_retry(const Work& work, const AllocPtr& previous) {
+    const auto& trigger = work.eval.triggered_by();
+    const bool follows_failure = trigger == model::kTriggerRetryFailedAlloc ||
+                                 trigger == kTriggerRescheduleDelay ||
+                                 trigger == model::kTriggerQueuedAllocs || trigger == model::kTriggerMaxPlans;
+    if (!follows_failure || !is_retried(work, previous) ||
+        previous->alloc->followup_eval_id() == work.eval.id())
+        return std::nullopt;
+    const auto at = reschedule_time(*previous->alloc, retry_rules(), work.now);
+    return at > work.now + kRescheduleWindow ? at : std::nullopt;
 }
 
 // Returns true if a user has asked an ended run to start on further nodes, and no other launch forbids that.
@@ -296,6 +365,7 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
     std::map<std::string, AllocPtr> ended;  // per node, the newest terminal one
     std::set<std::string> served;
     Sorted sorted;
+    sorted.matches_no_node = !sysbatch && !allocs.empty() && matches_no_node(work, group);
     for (const auto& [id, record] : allocs) {
         const auto& alloc = *record->alloc;
         if (!model::terminal(alloc)) {
@@ -311,7 +381,7 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
     }
     check_in_place(work, group, sorted);
     defer_ineligible(work, group, sorted);
-    add_follow_ups(work, std::move(sorted.later));
+    leave_unsuitable(work, rollout, group, sorted);
     if (rollout.failed() && fallback.applies(group))
         replace_rejected(work, placers, rollout, fallback, group, sorted);
     const int64_t canaries = replace_in_steps(work, placers, rollout, group, sorted);
@@ -322,13 +392,16 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
     for (const auto& node : target_nodes(work, placers, rollout, fallback, group)) {
         if (served.contains(node->id()) || rollout.awaits_turn()) continue;
         const auto previous = ended[node->id()];
-        if (sysbatch ? run_ended || has_finished(work, results, group, node->id(), previous)
-                     : failed_while_blocked(work, previous)) {
+        const auto retry_at = delayed_retry(work, previous);
+        if (retry_at && lacks_follow_up(work.state, *previous->alloc, work.now))
+            sorted.later.push_back({previous, *retry_at});
+        if (retry_at ||
+            (sysbatch && (run_ended || has_finished(work, results, group, node->id(), previous)))) {
             desired.set_ignore(desired.ignore() + 1);
             continue;
         }
         PlaceWish wish{fmt::format("{}.{}[0]", work.job->id(), group.name()), &group, previous, std::nullopt,
-                       false};
+                       is_retried(work, previous)};
         const auto result = place_on(work, placers, fallback.resolve(std::move(wish)), node->id());
         placed += result == Placing::Done;
         if (result == Placing::Unfit)
@@ -336,6 +409,7 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
         else
             desired.set_place(desired.place() + 1);
     }
+    add_follow_ups(work, std::move(sorted.later));
     if (placed > 0 && has_outcome(work))
         work.notes.push_back(fmt::format(
             "The run had ended. Group {:?} starts on the nodes that have no result.", group.name()));

@@ -4,8 +4,10 @@ drover_server_module(
     canaries.cpp
     capacity_wait.cpp
     drains.cpp
+    older_clients.cpp
     service_replicas.cpp
     serving.cpp
     silent_services.cpp
     stop_budget.cpp
+    surge.cpp
 )

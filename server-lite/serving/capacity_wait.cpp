@@ -2,7 +2,6 @@
 #include "server-lite/serving/capacity_wait.h"
 
 #include "model/status.h"
-#include "server-lite/serving/canaries.h"
 #include "server-lite/serving/service_replicas.h"
 
 namespace drover::server {
@@ -30,19 +29,6 @@ bool waits_only_for_capacity(const State& state, const model::Deployment& deploy
     return std::ranges::any_of(state.job_evals(deployment.namespace_(), deployment.job_id()),
                                lacks_capacity) &&
            !has_unproven_replica(state, deployment, group);
-}
-
-bool only_adds_waiting_replicas(const State& state, const model::Deployment& deployment) {
-    const auto job = state.job(deployment.namespace_(), deployment.job_id());
-    if (!job || deployment.status() != model::kDeploymentRunning || deployment.is_multiregion() ||
-        !outdated_allocs(state, *job).empty())
-        return false;
-    bool waits = false;
-    for (const auto& [name, group] : deployment.task_groups()) {
-        if (awaits_promotion(group) || has_unproven_replica(state, deployment, name)) return false;
-        waits = waits || waits_only_for_capacity(state, deployment, name);
-    }
-    return waits;
 }
 
 }  // namespace drover::server

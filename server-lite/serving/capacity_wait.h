@@ -9,7 +9,5 @@ namespace drover::server {
 // are healthy.
 bool waits_only_for_capacity(const State& state, const model::Deployment& deployment,
                              const std::string& group);
-// Returns true if the deployment has nothing left to do but to add such replicas.
-bool only_adds_waiting_replicas(const State& state, const model::Deployment& deployment);
 
 }  // namespace drover::server

@@ -12,6 +12,8 @@ model::DrainStrategy drain_strategy(const model::DrainSpec& spec, const model::N
 bool drains_last(const AllocRecord& record);
 // Returns true if the allocation has neither been stopped nor told to migrate.
 bool stays_on_node(const model::Allocation& alloc);
+// Returns true if a drain has stopped the allocation, and its replacement has found no other node.
+bool is_stranded(const State& state, const AllocRecord& record);
 
 // Returns true if the allocation has a device that its node asks services to leave.
 bool has_evacuated_device(const State& state, const AllocRecord& record);

@@ -75,6 +75,14 @@ std::vector<ServiceReplica> replicas_of(const State& state, const model::Job& jo
     return replicas;
 }
 
+model::Job without_counts(model::Job job) {
+    for (auto& group : *job.mutable_task_groups()) {
+        group.clear_count();
+        if (group.has_update()) group.mutable_update()->clear_replaces_all();  // it follows from the count
+    }
+    return job;
+}
+
 std::vector<AllocPtr> outdated_allocs(const State& state, const model::Job& job) {
     std::vector<AllocPtr> outdated;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {

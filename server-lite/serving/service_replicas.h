@@ -14,6 +14,8 @@ struct ServiceReplica {
 
 std::vector<ServiceReplica> replicas_of(const State& state, const model::Job& job,
                                         const model::TaskGroup& group);
+// Returns a copy that compares equal to the job's scaled versions.
+model::Job without_counts(model::Job job);
 // Returns the live allocations that do not run this version of the job.
 std::vector<AllocPtr> outdated_allocs(const State& state, const model::Job& job);
 // Returns a group that has served and has no serving replica now, or null.

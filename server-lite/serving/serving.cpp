@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "model/wire_fields.h"
+#include "server-lite/serving/older_clients.h"
 #include "server-lite/state/packed_tasks.h"
 
 namespace drover::server {
@@ -12,134 +13,80 @@ namespace {
 constexpr int64_t kRestartReportNs = 2 * kSecond;  // time for a client to report a granted restart
 constexpr int64_t kServingRunNs = 10 * kSecond;    // a longer run is not part of a crash loop
 
-const model::TaskGroup& own_group(const AllocRecord& record) {
-    const auto* group = record.job ? model::find_group(*record.job, record.alloc.task_group()) : nullptr;
-    return group ? *group : model::TaskGroup::default_instance();
+bool serves(const model::Serving& serving) {
+    return serving.state() == model::Serving::PARTLY_UP || serving.state() == model::Serving::FULLY_UP;
 }
 
-bool is_restarting(const model::TaskState& state) {
-    for (int i = state.events_size() - 1; i >= 0; --i) {
-        if (state.events(i).type() == "Restart Signaled") return true;
-        if (state.events(i).type() == "Started") break;
-    }
-    return false;
+std::optional<model::Serving> stored_serving(const AllocRecord& record) {
+    if (!record.brief.serving) return std::nullopt;
+    const auto bytes = model::wire_text(record.alloc.bytes(), model::Allocation::kServingFieldNumber);
+    model::Serving serving;
+    serving.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
+    return serving;
 }
 
-bool tasks_healthy(const model::TaskGroup& group, const model::Allocation& alloc) {
-    return std::all_of(group.tasks().begin(), group.tasks().end(), [&](const model::Task& task) {
-        const auto& hook = task.lifecycle().hook();
-        if (hook == model::kLifecyclePoststop) return true;
-        const auto found = alloc.task_states().find(task.name());
-        if (found == alloc.task_states().end()) return false;
-        const auto& state = found->second;
-        const bool ends = !hook.empty() && !task.lifecycle().sidecar();
-        return state.state() == (ends ? "dead" : "running") && !state.failed() && !is_restarting(state);
-    });
-}
-
-bool runs_main_task(const model::TaskGroup& group, const model::Allocation& alloc) {
-    return std::ranges::any_of(group.tasks(), [&](const model::Task& task) {
-        const auto found = alloc.task_states().find(task.name());
-        return task.lifecycle().hook().empty() &&
-               (found == alloc.task_states().end() ||
-                (found->second.state() == model::kTaskStateRunning && !is_restarting(found->second)));
-    });
-}
-
-// The client interpolates the names of checks, so an unknown name may be that of an ignored one.
-bool counts_for_updates(const model::TaskGroup& group, const model::ServiceCheckState& result) {
-    bool any_ignored = false, required = false;
-    const auto read = [&](const auto& services) {
-        for (const auto& service : services)
-            for (const auto& check : service.checks()) {
-                const bool ignored =
-                    check.on_update() == "ignore" ||
-                    (check.on_update() == "ignore_warnings" && result.status() == model::kServiceWarning);
-                any_ignored |= ignored;
-                required |= !ignored && check.name() == result.name();
-            }
-    };
-    read(group.services());
-    for (const auto& task : group.tasks()) read(task.services());
-    return required || !any_ignored;
-}
-
-// Returns a service of the allocation that has a check with this status, or null.
-ServicePtr service_with_status(const State& state, const AllocRecord& record, std::string_view status) {
-    const auto& group = own_group(record);
-    if (group.update().health_check() != "checks") return nullptr;
-    for (const auto& service : state.services.in(ServiceRegistrations::ByAlloc, record.brief.id))
-        for (const auto& check : service->checks())
-            if (check.status() == status && counts_for_updates(group, check)) return service;
-    return nullptr;
-}
-
-// Checks have no timestamps. Returns the time of the last earlier change among the job's allocations, which
-// is enough to tell whether an operation had begun.
-int64_t failing_since(const State& state, const model::ServiceRegistration& service) {
-    int64_t time = 0;
-    state.allocs.each_in(Allocs::ByJob, job_key(service.namespace_(), service.job_id()),
-                         [&](const AllocPtr& record) {
-                             if (record->brief.create_index < service.modify_index())
-                                 time = std::max(time, record->brief.create_time);
-                             if (record->brief.modify_index < service.modify_index())
-                                 time = std::max(time, record->brief.modify_time);
-                         });
-    return time;
-}
-
-// Returns when the task's last run of at least `length` ended, or 0.
-int64_t end_of_long_run(const model::TaskState& task, int64_t length) {
-    // A start whose event has been dropped was long ago, unless restarts have pushed it out.
-    const auto restarts_shown = std::ranges::count(task.events(), "Restarting", &model::TaskEvent::type);
-    int64_t started = restarts_shown > 1 ? INT64_MAX : 0, end = 0;
-    for (const auto& event : task.events()) {
-        if (event.type() == "Started") started = event.time();
-        if ((event.type() == "Terminated" || event.type() == "Restart Signaled") &&
-            event.time() - length >= started)
-            end = event.time();
-    }
-    return end;
+bool is_leaving(const AllocRecord& record) {
+    return record.brief.server_terminal || record.alloc->desired_transition().migrate();
 }
 
 int64_t own_served_until(const State& state, const AllocRecord& record) {
-    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
-    const auto& group = own_group(record);
-    if (const auto failing = service_with_status(state, record, model::kServiceCritical);
-        failing && runs_main_task(group, alloc))
-        return record.brief.healthy.value_or(false) ? failing_since(state, *failing) : 0;
-    const auto node = state.node(alloc.node_id());
+    const auto& alloc = *record.alloc;
     if (alloc.client_status() == model::kAllocClientLost ||
         alloc.client_status() == model::kAllocClientUnknown)
         return alloc.alloc_states().empty() ? alloc.modify_time() : alloc.alloc_states().rbegin()->time();
-    if (!record.brief.client_terminal && is_cut_off(node.get()))
+    if (const auto node = state.node(alloc.node_id());
+        !record.brief.client_terminal && is_cut_off(node.get()))
         return node ? node->status_updated_at() * kSecond : alloc.modify_time();
-    int64_t end = 0;
-    for (const auto& task : group.tasks())
-        if (const auto found = alloc.task_states().find(task.name());
-            task.lifecycle().hook().empty() && found != alloc.task_states().end())
-            end = std::max(end, end_of_long_run(found->second, std::min(settle_time(group), kServingRunNs)));
-    const bool stopped = record.brief.server_terminal || alloc.desired_transition().migrate();
-    const bool was_up = record.brief.healthy.value_or(false) && !started_after_failure(alloc);
-    if (stopped && alloc.client_status() != model::kAllocClientFailed &&
-        (end != 0 || was_up || alloc.client_status() == model::kAllocClientRunning))
-        return alloc.modify_time();
-    return end == 0 && was_up ? alloc.modify_time() : std::min(end, alloc.modify_time());
+    const auto serving = serving_of(state, record);
+    return serves(serving) && is_leaving(record) ? alloc.modify_time() : serving.served_until();
 }
 
 }  // namespace
 
+const model::TaskGroup& group_of(const AllocRecord& record) {
+    const auto* group = record.job ? model::find_group(*record.job, record.alloc.task_group()) : nullptr;
+    return group ? *group : model::TaskGroup::default_instance();
+}
+
+model::Serving serving_of(const State& state, const AllocRecord& record) {
+    auto stored = stored_serving(record);
+    return stored ? std::move(*stored) : infer_serving(state, record);
+}
+
+model::Serving next_serving(const State& state, const AllocRecord& record, model::Serving report,
+                            int64_t now) {
+    auto before = record.brief.has_task_states ? serving_of(state, record) : model::Serving();
+    const bool is_same_process = before.started_at() == report.started_at();
+    // The last answer stands while the checks cannot be read, as after a restart of the agent or of Consul.
+    if (is_same_process && report.state() == model::Serving::CHECKS_PENDING &&
+        before.state() != model::Serving::NO_PROCESS)
+        return before;
+    const bool continues = serves(before) == serves(report) && (is_same_process || !serves(report));
+    const bool had_passed = record.brief.healthy.value_or(false) && before.served_until() == 0;
+    const bool ends_long_run = !continues && serves(before) &&
+                               (had_passed || now - before.since() >= long_run_time(group_of(record)));
+    report.set_since(continues ? before.since() : now);
+    report.set_served_until(ends_long_run ? now : before.served_until());
+    return report;
+}
+
+void copy_serving(const model::Allocation& from, model::Allocation& to) {
+    to.clear_serving();
+    if (from.has_serving()) *to.mutable_serving() = from.serving();
+}
+
 bool is_serving(const State& state, const AllocRecord& record) {
-    return !record.brief.server_terminal && record.brief.client_status == model::kAllocClientRunning &&
-           !record.alloc->desired_transition().migrate() &&
-           runs_main_task(own_group(record), *record.alloc) &&
-           !is_cut_off(state.node(record.brief.node_id).get()) &&
-           !service_with_status(state, record, model::kServiceCritical);
+    return record.brief.client_status == model::kAllocClientRunning && !is_leaving(record) &&
+           !is_cut_off(state.node(record.brief.node_id).get()) && serves(serving_of(state, record));
 }
 
 bool is_fully_up(const State& state, const AllocRecord& record) {
-    return is_serving(state, record) && tasks_healthy(own_group(record), *record.alloc) &&
-           !service_with_status(state, record, model::kServiceWarning);
+    return is_serving(state, record) && serving_of(state, record).state() == model::Serving::FULLY_UP;
+}
+
+bool has_failing_check(const AllocRecord& record) {
+    return record.brief.serving == model::Serving::CHECK_FAILS && !record.brief.server_terminal &&
+           record.brief.client_status == model::kAllocClientRunning;
 }
 
 bool is_paused(const model::Allocation& alloc) {
@@ -192,6 +139,10 @@ int64_t min_uptime(const model::Allocation& alloc, int64_t now) {
 
 int64_t settle_time(const model::TaskGroup& group) {
     return std::max(group.update().min_healthy_time(), kRestartReportNs);
+}
+
+int64_t long_run_time(const model::TaskGroup& group) {
+    return std::min(settle_time(group), kServingRunNs);
 }
 
 int64_t served_until(const State& state, AllocPtr record) {

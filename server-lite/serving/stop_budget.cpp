@@ -6,6 +6,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/serving/canaries.h"
+#include "server-lite/serving/drains.h"
 #include "server-lite/serving/serving.h"
 
 namespace drover::server {
@@ -71,8 +72,12 @@ bool lacks_proof_of_health(const AllocRecord& record) {
 }  // namespace
 
 std::string describe(const StopRefusal& refusal) {
-    if (refusal.cause == StopRefusal::LastServing) return "no other allocation is serving reliably";
     const auto& alloc = refusal.awaited.record->brief;
+    if (refusal.cause == StopRefusal::LastServing) return "no other allocation is serving reliably";
+    if (refusal.cause == StopRefusal::Stranded)
+        return fmt::format(
+            "it would stop the last serving allocation until drained node {:?} is eligible again",
+            refusal.awaited.record->alloc->node_name());
     if (refusal.cause == StopRefusal::Unhealthy)
         return fmt::format("allocation {:.8} is unhealthy", alloc.id);
     return fmt::format("allocation {:.8} {}, and max_parallel is used up", alloc.id,
@@ -100,8 +105,12 @@ StopBudget::StopBudget(const State& state, const model::Job& job, const model::T
             began = std::min(began, node->drain_strategy().started_at());
     }
     for (const auto& replica : replicas) add(replica, group, deploys ? deployment->id() : "");
+    std::erase_if(unavailable_, [this](std::string_view id) { return was_down_alone(replicas_.at(id)); });
     if (operation.kind == StopOperation::Update && group.gang().empty()) limit_unproven(job, group);
-    keeps_one_ = !operation.overdue &&
+    if (operation.kind == StopOperation::Restart) limit_unproven_restart();
+    const bool replaces_all =
+        operation.kind == StopOperation::Update && group.update().replaces_all() && limit_ >= group.count();
+    keeps_one_ = !operation.overdue && !replaces_all &&
                  (model::runs_on_every_node(job.type()) ? std::ssize(replicas) : group.count()) > 1;
 }
 
@@ -128,8 +137,27 @@ void StopBudget::add(const ServiceReplica& replica, const model::TaskGroup& grou
     if (serving && operation_.kind == StopOperation::Drain &&
         state_.node(record.brief.node_id)->has_drain_strategy())
         return;
+    // Those that were added and have yet to serve, and those that a drain has left without a node, are
+    // already missing.
+    const bool is_added =
+        !serving && record.alloc->previous_allocation().empty() && served_until(state_, replica.record) == 0;
+    if (operation_.kind == StopOperation::Restart && is_added) return;
+    if (operation_.kind != StopOperation::Drain && is_stranded(state_, record)) return;
     if (untried || (!steady && served_until(state_, replica.record) >= operation_.began))
         unavailable_.insert(id);
+}
+
+// Returns true if the replica had failed its checks while others served, even before its restart. Its failure
+// says nothing about the new data, and must not keep a rotated secret from the others.
+bool StopBudget::was_down_alone(const ServiceReplica& replica) const {
+    const auto has_not_changed = [&](const AllocRecord& record) {
+        return record.brief.serving && record.brief.create_time < replica.restarted_at &&
+               serving_of(state_, record).since() < replica.restarted_at;
+    };
+    return replica.restarted_at != 0 && has_not_changed(*replica.record) &&
+           serving_of(state_, *replica.record).state() < model::Serving::PARTLY_UP &&
+           std::ranges::any_of(
+               serving_, [&](std::string_view id) { return has_not_changed(*replicas_.at(id).record); });
 }
 
 // Replicas that are not serving may recover by themselves, as after a restart of their database. Replacing
@@ -154,16 +182,34 @@ void StopBudget::limit_unproven(const model::Job& job, const model::TaskGroup& g
             continue;
         // Scaling during an update creates a version that continues it.
         const auto is_taken_over = [&] {
-            return !record.brief.terminal() && lacks_proof_of_health(record) &&
-                   model::group_update(*record.job, job, group.name()) == model::GroupUpdate::InPlace;
+            if (!lacks_proof_of_health(record)) return false;
+            if (!record.brief.terminal())
+                return model::group_update(*record.job, job, group.name()) == model::GroupUpdate::InPlace;
+            return is_failed_replica(record) &&
+                   !model::spec_changed(without_counts(*record.job), without_counts(job));
         };
         if (record.brief.deployment_id == deployment_id || is_taken_over()) unproven_.insert(id);
     }
 }
 
+// The same holds for a restart with new data, until one replica has recovered from it. Older clients do not
+// report since when they serve, so their failing replicas are not limited.
+void StopBudget::limit_unproven_restart() {
+    limits_unproven_ = std::ranges::none_of(intact_, [&](std::string_view id) {
+        const auto serving = serving_of(state_, *replicas_.at(id).record);
+        return std::min(serving.since(), serving.started_at()) > operation_.began;
+    });
+    for (const auto& [id, replica] : replicas_)
+        if (replica.restarted_at != 0) unproven_.insert(id);
+}
+
 int64_t StopBudget::remaining_unproven(const AllocRecord& record) const {
-    if (!limits_unproven_ || lacks_proof_of_health(record)) return kNoStopLimit;
-    return limit_ - std::ssize(unproven_);
+    if (!limits_unproven_) return kNoStopLimit;
+    if (operation_.kind == StopOperation::Restart)
+        return is_free(record) && record.brief.serving && !unproven_.contains(record.brief.id)
+                   ? limit_ - std::ssize(unproven_)
+                   : kNoStopLimit;
+    return lacks_proof_of_health(record) ? kNoStopLimit : limit_ - std::ssize(unproven_);
 }
 
 bool StopBudget::is_free(const AllocRecord& record) const {
@@ -192,8 +238,12 @@ std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
     if (others_in(unavailable_) >= limit_) return refuse(StopRefusal::BudgetUsed);
     // The one that remains must serve at least as reliably.
     const auto& peers = proven_.contains(id) ? proven_ : intact_.contains(id) ? intact_ : serving_;
-    if (keeps_one_ && !own->second.extra && others_in(peers) == 0) return refuse(StopRefusal::LastServing);
-    return {};
+    if (!keeps_one_ || own->second.extra || others_in(peers) > 0) return {};
+    const auto has_node = [&](const auto& other) {
+        return other.first != id && !is_stranded(state_, *other.second.record);
+    };
+    const bool awaits_node = replicas_.size() > 1 && std::ranges::none_of(replicas_, has_node);
+    return refuse(awaits_node ? StopRefusal::Stranded : StopRefusal::LastServing);
 }
 
 void StopBudget::take(const AllocRecord& record) {

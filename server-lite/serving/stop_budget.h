@@ -17,7 +17,7 @@ struct StopOperation {
 
 // Why a replica must keep running.
 struct StopRefusal {
-    enum Cause { BudgetUsed, LastServing, Unhealthy };
+    enum Cause { BudgetUsed, LastServing, Stranded, Unhealthy };
     Cause cause;
     ServiceReplica awaited;  // the replica itself if no other has been placed
 };
@@ -38,13 +38,15 @@ class StopBudget {
     // Orders allocations by how little they would be missed. Keeps the order of equal ones.
     void sort(std::vector<AllocPtr>& records) const;
     int64_t remaining() const { return limit_ - std::ssize(unavailable_); }
-    // Returns how many more replicas, serving or not, the update may replace before its version has been
-    // healthy. INT64_MAX if it has been, or if this allocation has never been healthy itself.
+    // Returns how many more replicas, serving or not, the update or restart may touch before it has produced
+    // a healthy one. INT64_MAX if it has, or if touching this allocation risks nothing.
     int64_t remaining_unproven(const AllocRecord& record) const;
 
  private:
     void add(const ServiceReplica& replica, const model::TaskGroup& group, std::string_view deployment_id);
     void limit_unproven(const model::Job& job, const model::TaskGroup& group);
+    void limit_unproven_restart();
+    bool was_down_alone(const ServiceReplica& replica) const;
 
     const State& state_;
     StopOperation operation_;
@@ -56,7 +58,7 @@ class StopBudget {
     std::set<std::string_view> intact_;        // serving steadily, with all of their main tasks
     std::set<std::string_view> proven_;        // intact, and have shown that they stay up
     std::optional<ServiceReplica> unhealthy_;  // in the active deployment
-    bool limits_unproven_ = false;             // the update's version has not been healthy yet
+    bool limits_unproven_ = false;             // the operation has produced no healthy replica yet
     std::set<std::string_view> unproven_;      // replicas that it has replaced meanwhile
 };
 

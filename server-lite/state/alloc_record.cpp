@@ -46,6 +46,13 @@ AllocBrief::AllocBrief(std::string_view bytes) {
         integer(Allocation::kCreateTimeFieldNumber, create_time);
         integer(Allocation::kModifyTimeFieldNumber, modify_time);
         has_task_states |= field.number == Allocation::kTaskStatesFieldNumber && field.is_text;
+        if (field.number == Allocation::kServingFieldNumber) {
+            serving = 0;
+            each_wire_field(field.text, [&](const WireField& inner) {
+                if (inner.number == model::Serving::kStateFieldNumber && inner.is_integer)
+                    serving = static_cast<uint8_t>(inner.integer);
+            });
+        }
         if (field.number == Allocation::kDeploymentStatusFieldNumber)
             each_wire_field(field.text, [&](const WireField& inner) {
                 if (inner.number == model::AllocDeploymentStatus::kHealthyFieldNumber && inner.is_integer)

@@ -22,6 +22,7 @@ struct AllocBrief {
     uint64_t create_index = 0, modify_index = 0, alloc_modify_index = 0;
     int64_t create_time = 0, modify_time = 0;
     std::optional<bool> healthy;
+    std::optional<uint8_t> serving;                         // a model::Serving::State, if a report is stored
     bool client_terminal = false, server_terminal = false;  // as in model/status.h
     bool has_task_states = false;
     // True if the allocation is complete, or has ended and been replaced. While it is false, rescheduling may

@@ -75,6 +75,9 @@ enum class Feature : uint8_t {
     VoidDeadlines = 5,    // the deadline of a gang that has been requeued no longer ends it
     DeviceModel = 5,      // allocations record the class, plugin and parents of their devices
     KeptEndings = 5,      // a node's list of kept allocations says which have ended
+    Serving = 5,          // allocations record whether they serve
+    Surge = 5,            // a drain can start a replacement first
+    ReplaceAll = 5,       // an update can replace all replicas together
 };
 
 constexpr uint32_t level_of(Feature feature) {

@@ -46,6 +46,40 @@ EOT
 }
 """
 
+# The task reads its secret once, and then passes its check only if that was good.
+SHOP = """
+job "shop" {
+  group "g" {
+    count = 3
+    update { max_parallel = 1 }
+    task "main" {
+      driver       = "raw_exec"
+      kill_timeout = "1s"
+      config {
+        command = "/bin/sh"
+        args    = ["-c", "cp $NOMAD_TASK_DIR/key $NOMAD_TASK_DIR/used; exec sleep 4714"]
+      }
+      template {
+        destination = "local/key"
+        splay       = "0s"
+        data        = "{{ with nomadVar `nomad/jobs/shop` }}{{ .key }}{{ end }}"
+      }
+      service {
+        name = "shop"
+        check {
+          type     = "script"
+          command  = "/bin/sh"
+          args     = ["-c", "grep good $NOMAD_TASK_DIR/used || exit 2"]
+          interval = "1s"
+          timeout  = "5s"
+        }
+      }
+    }
+    """ + VERSION_CONSTRAINT + """
+  }
+}
+"""
+
 
 def consul_job(name: str = "web", check_restart: bool = False) -> str:
     return web_job(name=name, check_restart=check_restart).replace("service {", VERSION_CONSTRAINT + "\nservice {")
@@ -76,6 +110,19 @@ consul {{
 
     def wait_statuses(self, name: str, *statuses: str) -> None:
         wait_for(f"{name} is {statuses}", lambda: self.consul.statuses(name) == list(statuses))
+
+    def test_a_bad_secret_takes_one_replica_and_health_names_it(self) -> None:
+        agent = self.agent
+        agent.cli("var", "put", "nomad/jobs/shop", "key=good")
+        agent.cli("job", "run", agent.job_file(SHOP))
+        agent.cli("var", "put", "-force", "nomad/jobs/shop", "key=bad")
+        wait_for("the problems", lambda: {"check-failing", "template-held"} <= {
+            one["Kind"] for one in agent.get("/v1/problems")["Problems"]}, 120, every=0.5)
+        self.assertEqual(sorted(self.consul.statuses("shop")), ["critical", "passing", "passing"])
+        agent.cli("var", "put", "-force", "nomad/jobs/shop", "key=good, too")
+        wait_for("all have restarted", lambda: all(
+            alloc["TaskStates"]["main"]["Restarts"] for alloc in agent.allocs("shop")), 120, every=0.5)
+        self.wait_statuses("shop", "passing", "passing", "passing")
 
     def test_service_lifecycle(self) -> None:
         agent, consul = self.agent, self.consul

@@ -149,7 +149,6 @@ TEST_F(AvailabilityTest, AReplicaOfAProvenVersionWaitsForCapacity) {
 
 TEST_F(AvailabilityTest, AWaitForCapacityDoesNotBlockScaling) {
     submit(service("web", 2));
-    EXPECT_FALSE(scale("web", 3));
     report("web", "running", true);
     ASSERT_TRUE(scale("web", 3));
     report("web", "running", true);

@@ -40,7 +40,6 @@ TEST(Server, ScalesAGroupWithinItsBounds) {
         job.mutable_task_groups(0)->mutable_scaling()->set_max(3);
         run(*server, job);
         const auto first = client.wait_for_allocs(1);
-        EXPECT_EQ(scale_to(*server, 2).error().message(), "job scaling blocked due to active deployment");
         ASSERT_TRUE(client.report_healthy(first));
         ASSERT_TRUE(eventually([&] { return latest_deployment(*server, "web").status() == "successful"; }));
 

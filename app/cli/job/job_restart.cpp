@@ -3,6 +3,7 @@
 // leaves the remaining allocations untouched.
 #include <thread>
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
@@ -29,17 +30,23 @@ class JobRestart {
     int run(size_t percent, size_t size, std::optional<int64_t> wait_ns) {
         const auto allocs = targets();
         if (!allocs) return fail_text(in_, allocs.error());
-        if (allocs->empty()) return in_.io.line("No allocations to restart"), kExitOk;
+        if (const int code = replace_failed(); code != kExitOk) return code;
+        if (allocs->empty() && failed_.empty()) return in_.io.line("No allocations to restart"), kExitOk;
         if (percent > 0) size = (allocs->size() * percent + 99) / 100;
-        headline(fmt::format("Restarting {} allocation{}", allocs->size(), allocs->size() == 1 ? "" : "s"));
+        if (!allocs->empty())
+            headline(
+                fmt::format("Restarting {} allocation{}", allocs->size(), allocs->size() == 1 ? "" : "s"));
         size_t failed = 0;
         for (size_t first = 0; first < allocs->size(); first += size) {
             if (first > 0 && !pause(wait_ns)) return kExitError;
-            if (paced_) size = next_batch_size(std::span(*allocs).subspan(first));
+            if (const auto turn = paced_ ? pacer_.wait_for_turn((*allocs)[first].id()) : Status(); !turn) {
+                fail(in_, "Allocation {}: {}", id((*allocs)[first].id()), turn.error());
+                return fail(in_, "Job restart stopped. Allocations remaining: {}", allocs->size() - first);
+            }
             const size_t now =
                 restart_batch(std::span(*allocs).subspan(first, std::min(size, allocs->size() - first)));
             failed += now;
-            if (size > 0 && (now == 0 || first + size >= allocs->size())) continue;
+            if (now == 0 || first + size >= allocs->size()) continue;
             if (paced_ || in_.text("on-error") == "fail" ||
                 (!in_.on("yes") && !confirm("Continue with the remaining allocations?")))
                 return fail(in_, "Job restart stopped. Allocations remaining: {}",
@@ -86,6 +93,11 @@ class JobRestart {
                 return make_error(Code::NotFound, "Task {} not found in job {}", quoted(name),
                                   quoted(job_.id));
         DROVER_TRY(auto allocs, get_list<Stub>(client_, job_path(job_.id, "/allocations"), scope_));
+        if (job.type() == model::kJobTypeService && !job.stop() && tasks_.empty())
+            std::ranges::copy_if(allocs, std::back_inserter(failed_), [&](const Stub& alloc) {
+                return alloc.client_status() == model::kAllocClientFailed && selected(alloc.task_group()) &&
+                       alloc.desired_status() == model::kAllocDesiredRun && alloc.next_allocation().empty();
+            });
         std::erase_if(allocs, [&](const Stub& alloc) {
             const auto has = [&](const std::string& task) { return alloc.task_states().contains(task); };
             return alloc.client_status() != model::kAllocClientRunning ||
@@ -102,7 +114,6 @@ class JobRestart {
 
     // Puts the allocations that are not healthy first.
     Status begin_pacing(std::vector<Stub>& allocs) {
-        std::set<std::string> healthy;
         for (const auto& alloc : allocs) {
             const auto progress = pacer_.progress(alloc.id());
             if (!progress && (paced_ || is_transient_error(progress.error()))) return progress.error();
@@ -110,32 +121,47 @@ class JobRestart {
                 return in_.io.error_line("Warning: the servers are too old to check health between restarts"),
                        Status();
             paced_ = true;
-            if (progress->status() == "healthy") healthy.insert(alloc.id());
+            timeout_ns_ = std::max(timeout_ns_, progress->timeout());
+            if (progress->status() == "healthy") was_healthy_.insert(alloc.id());
         }
-        std::ranges::stable_partition(allocs, [&](const Stub& one) { return !healthy.contains(one.id()); });
+        std::ranges::stable_partition(allocs,
+                                      [&](const Stub& one) { return !was_healthy_.contains(one.id()); });
         return {};
     }
 
-    // Returns how many of the allocations have got their turn. After an error, which it reports, that is 0.
-    size_t next_batch_size(std::span<const Stub> rest) {
-        if (const auto turn = pacer_.wait_for_turn(rest[0].id()); !turn)
-            return fail(in_, "Allocation {}: {}", id(rest[0].id()), turn.error()), 0;
-        size_t size = 1;
-        for (; size < rest.size() && rest[size].task_group() == rest[0].task_group(); ++size)
-            if (const auto refusal = pacer_.request_turn(rest[size].id()); !refusal || !refusal->empty())
-                break;
-        return size;
+    // Has the failed allocations of a service replaced. They serve nothing, so they need no turn.
+    int replace_failed() {
+        for (const auto& alloc : failed_)
+            if (const auto sent = stop(alloc); !sent)
+                return fail(in_, "Allocation {}: {}", id(alloc.id()), sent.error());
+        for (const auto& alloc : failed_)
+            if (const auto running = wait_until_running(alloc, true); !running)
+                return fail(in_, "Allocation {}: {}", id(alloc.id()), running.error());
+        return kExitOk;
+    }
+
+    // Returns true if an update, a drain or the loss of its node has stopped the allocation. Its replacement
+    // has new processes anyway.
+    bool is_superseded(const Stub& before) {
+        model::Allocation alloc;
+        return client_.get_message("/v1/allocation/" + before.id(), alloc, scope_) &&
+               model::server_terminal(alloc) && alloc.client_status() != model::kAllocClientFailed;
     }
 
     // Restarts a batch of allocations, and returns how many of them failed to restart.
     size_t restart_batch(std::span<const Stub> batch) {
         std::vector<Status> results;
-        for (const auto& alloc : batch)
-            results.push_back(in_.on("reschedule") ? stop(alloc) : restart(alloc));
+        const bool moves = in_.on("reschedule");
+        for (const auto& alloc : batch) results.push_back(moves ? stop(alloc) : restart(alloc));
         size_t failed = 0;
         for (size_t i = 0; i < batch.size(); ++i) {
-            if (results[i]) results[i] = wait_until_running(batch[i]);
-            if (results[i] && paced_) results[i] = pacer_.wait_until_healthy(batch[i].id());
+            if (results[i]) results[i] = wait_until_running(batch[i], moves);
+            if (!results[i] && !moves && is_superseded(batch[i])) {
+                output(fmt::format("Allocation {} has been stopped meanwhile", id(batch[i].id())));
+                continue;
+            }
+            if (results[i] && was_healthy_.contains(batch[i].id()))
+                results[i] = pacer_.wait_until_healthy(batch[i].id());
             if (results[i]) continue;
             ++failed;
             fail(in_, "Allocation {}: {}", id(batch[i].id()), results[i].error());
@@ -185,8 +211,9 @@ class JobRestart {
     }
 
     // Waits until the allocation or its replacement is running, so that two batches are never down at once.
-    Status wait_until_running(const Stub& before) {
+    Status wait_until_running(const Stub& before, bool moves) {
         std::string followed = before.id();
+        const int64_t began = mono_now();
         for (uint64_t index = 0;;) {
             DROVER_TRY(const auto reply, retry_while_unavailable([&] {
                            return client_.get(
@@ -196,7 +223,7 @@ class JobRestart {
             model::Allocation alloc;
             DROVER_CHECK(model::json::decode(reply.body, alloc));
             index = reply.index();
-            const bool leaves = in_.on("reschedule") && followed == before.id();
+            const bool leaves = moves && followed == before.id();
             if (leaves && !alloc.next_allocation().empty()) {
                 followed = alloc.next_allocation();
                 index = 0;
@@ -212,8 +239,13 @@ class JobRestart {
             } else if (alloc.client_status() == model::kAllocClientRunning &&
                        (followed != before.id() || has_restarted(before, alloc))) {
                 return {};
-            } else if (paced_ && alloc.client_status() == model::kAllocClientPending) {
+            } else if (was_healthy_.contains(before.id()) &&
+                       alloc.client_status() == model::kAllocClientPending) {
                 return {};  // it has stopped, and the wait for its health has a deadline
+            } else if (paced_ && mono_now() - began > timeout_ns_) {
+                return make_error(Code::Aborted,
+                                  "it is not running after {} (healthy_deadline); see drover health",
+                                  format_duration(timeout_ns_));
             }
         }
     }
@@ -235,6 +267,9 @@ class JobRestart {
     const std::vector<std::string> tasks_;
     RestartPacer pacer_{client_, scope_, [this](std::string_view text) { output(text); }};
     bool paced_ = false;
+    std::set<std::string> was_healthy_;  // of a paced restart, which waits until these are healthy again
+    std::vector<Stub> failed_;
+    int64_t timeout_ns_ = 0;
 };
 
 int job_restart(Invocation& in) {
@@ -272,14 +307,16 @@ std::vector<Command> job_restart_commands() {
         {.name = "job restart",
          .synopsis = "Restarts a job's allocations in batches",
          .usage = "[options] <job>",
-         .description = "Restarts the tasks of running allocations in place, or replaces the allocations "
-                        "with -reschedule. A service or system job restarts at the pace of its update block, "
-                        "and the command exits with 1 at the first allocation that does not become healthy. "
-                        "With -batch-size, each batch must only be running again. If the command is "
-                        "interrupted, the remaining allocations are not restarted.",
+         .description =
+             "Restarts the tasks of running allocations in place, or replaces the allocations "
+             "with -reschedule. A service or system job restarts one allocation at a time, and the "
+             "command exits with 1 at the first healthy one that does not recover. A service's failed "
+             "allocations are replaced. "
+             "With -batch-size, each batch must only be running again. If the command is "
+             "interrupted, the remaining allocations are not restarted.",
          .flags = {{"all-tasks", kBool, "Also restart tasks that have finished."},
                    {"batch-size", kText,
-                    "The allocations per batch, as a number or a percentage. Overrides the update block.",
+                    "The allocations per batch, as a number or a percentage. Skips the waits for health.",
                     "1"},
                    {"batch-wait", kText, "The delay between batches, or \"ask\" to prompt.", "0s"},
                    {"group", kList, "Restart only this group's allocations."},

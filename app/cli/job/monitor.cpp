@@ -42,6 +42,7 @@ class EvalMonitor {
     };
     void show_change(const std::string& what, const std::vector<Change>& changes);
     void show_end(const model::Evaluation& eval);
+    bool leaves_service_dead(const model::Evaluation& eval);
     Result<std::string> await_dependencies(const model::Evaluation& eval);
 
     Invocation& in_;
@@ -198,6 +199,27 @@ Result<std::string> EvalMonitor::await_dependencies(const model::Evaluation& eva
     return std::string();
 }
 
+// Returns true, and says why, if a command that should start a service has placed nothing, and all of its
+// allocations have failed.
+bool EvalMonitor::leaves_service_dead(const model::Evaluation& eval) {
+    const auto command = in_.command().name;
+    if ((command != "job run" && command != "job start") || eval.type() != model::kJobTypeService ||
+        !seen_.allocs.empty() || seen_.not_placed)
+        return false;
+    const auto jobs = get_list<model::JobListStub>(
+        client_, "/v1/jobs",
+        {{"prefix", eval.job_id()}, {"namespace", eval.namespace_()}, {"per_page", "1"}, {"health", "true"}});
+    if (!jobs || jobs->empty() || jobs->front().id() != eval.job_id() ||
+        jobs->front().health().status() != "failed")
+        return false;
+    fail(
+        in_,
+        "Nothing was started: the job's allocations have failed, and its reschedule policy allows no attempt "
+        "now.\nTo replace them, run: drover job restart {}",
+        visible(eval.job_id()));
+    return true;
+}
+
 int EvalMonitor::run(std::string eval_id) {
     model::Evaluation eval;
     while (true) {
@@ -218,18 +240,22 @@ int EvalMonitor::run(std::string eval_id) {
         eval_id = eval.next_eval();
     }
     const int placed = seen_.not_placed ? kExitNotPlaced : kExitOk;
-    if (seen_.deployment.empty() || eval.triggered_by() == model::kTriggerJobDeregister) return placed;
+    if (eval.triggered_by() == model::kTriggerJobDeregister) return placed;
+    if (seen_.deployment.empty()) return leaves_service_dead(eval) ? kExitError : placed;
     if (const auto ended = ended_deployment(eval)) {
         // Repeating a failed `job run`, as CI does, must not report success.
         model::Job job;
         if (in_.command().name != "job run" || ended->status() != model::kDeploymentFailed ||
             !client_.get_message(job_path(eval.job_id(), ""), job, {{"namespace", eval.namespace_()}}) ||
             job.version() != ended->job_version() || job.stable())
-            return placed;
+            return leaves_service_dead(eval) ? kExitError : placed;
         return fail(in_,
                     "The job is unchanged, and the deployment of its version {} has failed. Nothing was "
-                    "retried.\nSubmit a changed job, or revert with: drover job revert {} VERSION",
-                    job.version(), visible(job.id()));
+                    "retried.\nSubmit a changed job, or {}",
+                    job.version(),
+                    job.version() > 0
+                        ? fmt::format("revert with: drover job revert {} VERSION", visible(job.id()))
+                        : fmt::format("try again with: drover job restart {}", visible(job.id())));
     }
     headline(fmt::format("Monitoring deployment {}", id(seen_.deployment)));
     auto status = monitor_deployment(in_, client_, seen_.deployment, "    ");

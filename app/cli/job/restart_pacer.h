@@ -16,13 +16,14 @@ class RestartPacer {
 
     // Fails on servers that are too old to pace restarts.
     Result<cluster::RestartProgress> progress(const std::string& alloc_id);
-    // Returns why the allocation may not restart yet, or an empty string if it now has its turn.
-    Result<std::string> request_turn(const std::string& alloc_id);
     // These two give up after the group's healthy_deadline.
     Status wait_for_turn(const std::string& alloc_id);
     Status wait_until_healthy(const std::string& alloc_id);
 
  private:
+    // Returns why the allocation may not restart yet, or an empty string if it now has its turn.
+    Result<std::string> request_turn(const std::string& alloc_id);
+
     api::Client& client_;
     const api::QueryParams scope_;
     const Report report_;

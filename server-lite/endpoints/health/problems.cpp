@@ -268,6 +268,25 @@ ProblemVector find_job_problems(const State& state, std::string_view key, Tracke
     return out;
 }
 
+// A node that has drained itself at its shutdown stays ineligible, although nobody has asked for that since.
+void add_self_drain(const model::Node& node, const ProblemSubject& subject) {
+    const auto& meta = node.last_drain().meta();
+    const bool drained_itself =
+        meta.contains("message") && meta.at("message") == model::kShutdownDrainMessage;
+    if (!drained_itself || node.has_drain_strategy() || node.scheduling_eligibility() == model::kNodeEligible)
+        return;
+    const auto is_later_decision = [&](const model::NodeEvent& event) {
+        return event.timestamp() > node.last_drain().updated_at() &&
+               event.message().starts_with("Node marked as");
+    };
+    if (std::ranges::any_of(node.events(), is_later_decision)) return;
+    subject.add("node-self-drained", kSeverityWarning,
+                fmt::format("The node drained itself at its last shutdown (drain_on_shutdown), and is still "
+                            "ineligible. Run: drover node eligibility -enable {:.8}",
+                            node.id()),
+                node.last_drain().updated_at());
+}
+
 ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now,
                                  const std::function<bool(std::string_view)>& may_read) {
     ProblemVector out;
@@ -288,6 +307,7 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
             return;
         }
         add_restore_problems(state, *node, subject);
+        add_self_drain(*node, subject);
         const auto found = reports.find(node->id());
         add_conditions(state, *node, found == reports.end() ? nullptr : &found->second->report, may_read,
                        subject);

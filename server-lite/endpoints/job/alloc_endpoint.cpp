@@ -7,6 +7,7 @@
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/reconcile/disconnect.h"
+#include "server-lite/serving/service_replicas.h"
 
 namespace drover::server {
 namespace {
@@ -58,6 +59,7 @@ void alloc_stop(Replica& replica, const cluster::AllocStopRequest& r,
     wanted.set_migrate(true);
     if (r.no_shutdown_delay() || r.force()) wanted.set_no_shutdown_delay(true);
     wanted.set_force_stop(r.force());
+    if (is_failed_replica(*record)) wanted.set_force_reschedule(true);
     if (r.reschedule()) wanted.set_reschedule(true);
     auto& eval = *transition.add_evals();
     eval = new_eval(replica.runtime, job ? *job : *record->job, model::kTriggerAllocStop);

@@ -7,6 +7,7 @@
 #include "model/gangs.h"
 #include "model/next_launch.h"
 #include "model/status.h"
+#include "model/template_restart.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/namespace_rules.h"
@@ -28,6 +29,28 @@ namespace {
 using model::Job;
 
 constexpr size_t kJobIdBytesMax = 2048;  // it stands in the path of URLs, with up to three bytes for each
+
+std::set<std::string> groups_with_written_update(const Job& submitted) {
+    std::set<std::string> names;
+    for (const auto& group : submitted.task_groups())
+        if (model::has_written_update(submitted, group)) names.insert(group.name());
+    return names;
+}
+
+// Stores what the update blocks meant as they were submitted, since defaults and scaling hide that.
+void record_update_intent(const State& state, const std::set<std::string>& written, Job& job) {
+    const auto has_templates = [](const model::Task& task) { return !task.templates().empty(); };
+    for (auto& group : *job.mutable_task_groups()) {
+        if (!group.has_update()) continue;
+        auto& update = *group.mutable_update();
+        if (written.contains(group.name()) && has(state, Feature::TemplateRestarts) &&
+            update.max_parallel() > 0 && !model::uses_rolling_restart(group) &&
+            std::ranges::any_of(group.tasks(), has_templates))
+            update.set_template_deadline(model::template_deadline(group));
+        update.set_replaces_all(has(state, Feature::ReplaceAll) && job.type() == model::kJobTypeService &&
+                                group.count() > 1 && update.max_parallel() >= group.count());
+    }
+}
 
 }  // namespace
 
@@ -164,7 +187,9 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
                           job.region(), replica.region);
     auto notes = model::job_warnings(job);
     add_exposed_identities(*replica.options.config, job);
+    const auto written_updates = groups_with_written_update(job);
     model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
+    record_update_intent(state, written_updates, job);
     DROVER_TRY(const auto caller, resolver.resolve(state, write.auth_token()));
     admission::apply_run_settings(state, *caller, job);
     if (!admission::keep_private_environment(state, *caller, job))

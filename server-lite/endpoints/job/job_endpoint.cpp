@@ -17,6 +17,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/limit_raise_check.h"
+#include "server-lite/endpoints/job/outage_notes.h"
 #include "server-lite/endpoints/job/run_environment.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/write_result.h"
@@ -138,6 +139,7 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
         return done(std::move(allowed).error());
     if (auto may = check_limit_raise(evaluations, *state, **caller, job, replica.runtime.unix_now()); !may)
         return done(may.error());
+    warn_of_outages(*state, request.job(), job, warnings);
     cmd::JobUpsert upsert;
     if (wants_eval(job)) {
         *upsert.mutable_eval() = new_eval(replica.runtime, job, model::kTriggerJobRegister);
@@ -259,6 +261,7 @@ void job_revert(Replica& replica, TokenResolver& resolver, const DutyRef<Evaluat
     if (auto may = check_limit_raise(evaluations, *state, **caller, upsert.job(), replica.runtime.unix_now());
         !may)
         return done(may.error());
+    warn_of_outages(*state, *wanted, upsert.job(), warnings);
     if (wants_eval(upsert.job()))
         *upsert.mutable_eval() = new_eval(replica.runtime, *wanted, model::kTriggerJobRegister);
     auto submission = state->submission(ns, request.job_id(), wanted->version());

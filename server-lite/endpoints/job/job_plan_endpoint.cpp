@@ -15,6 +15,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/limit_raise_check.h"
+#include "server-lite/endpoints/job/outage_notes.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/runs/dependencies.h"
@@ -75,6 +76,7 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     if (auto may = check_limit_raise(current_evaluations, *copy, **caller, job, replica.runtime.unix_now());
         !may)
         return done(may.error());
+    warn_of_outages(*copy, request.job(), job, *response.mutable_warnings());
     const auto existing = copy->job(job.namespace_(), job.id());
     if (existing) response.set_job_modify_index(existing->job_modify_index());
     response.set_index(response.job_modify_index());

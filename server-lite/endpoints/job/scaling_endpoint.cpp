@@ -8,10 +8,11 @@
 #include "server-lite/admission/enforce.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/job/outage_notes.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/write_result.h"
 #include "server-lite/scheduler/reconcile/fallback.h"
-#include "server-lite/serving/capacity_wait.h"
+#include "server-lite/serving/canaries.h"
 
 namespace drover::server {
 namespace {
@@ -29,6 +30,21 @@ JobRegisterResponse scaled_at(const JobScaleRequest& request, const State& state
     return response;
 }
 
+// Scaling creates a job version, whose deployment takes over. That would skip what these deployments wait
+// for.
+Status check_scalable(const model::Deployment& active) {
+    const auto refuse = [](std::string_view next_step) {
+        return make_error(Code::FailedPrecondition, "job scaling blocked due to active deployment: {}",
+                          next_step);
+    };
+    if (active.is_multiregion()) return refuse("wait until all regions have finished");
+    if (active.status() == model::kDeploymentPaused) return refuse("it is paused; resume or fail it first");
+    const auto has_canaries = [](const auto& group) { return awaits_promotion(group.second); };
+    if (std::ranges::any_of(active.task_groups(), has_canaries))
+        return refuse("promote its canaries or fail it first");
+    return {};
+}
+
 // Returns a job update that sets the count of the task group `name`.
 Result<cmd::JobUpsert> with_count(const Replica& replica, const State& state, const model::Job& job,
                                   const std::string& name, const JobScaleRequest& request) {
@@ -36,8 +52,7 @@ Result<cmd::JobUpsert> with_count(const Replica& replica, const State& state, co
         return make_error(Code::InvalidArgument, "scaling action should not contain count if error is true");
     if (job.stop()) return make_error(Code::InvalidArgument, "job {:?} is stopped: run it first", job.id());
     const auto latest = state.latest_deployment(job.namespace_(), job.id());
-    if (latest && model::deployment_active(latest->status()) && !only_adds_waiting_replicas(state, *latest))
-        return make_error(Code::FailedPrecondition, "job scaling blocked due to active deployment");
+    if (latest && model::deployment_active(latest->status())) DROVER_CHECK(check_scalable(*latest));
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = job;
     for (auto& group : *upsert.mutable_job()->mutable_task_groups()) {
@@ -112,6 +127,7 @@ void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<cons
                 warnings);
             !allowed)
             return done(std::move(allowed).error());
+        warn_of_scaling(*state, upsert->job(), warnings);
         event.set_count(request->count());
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);

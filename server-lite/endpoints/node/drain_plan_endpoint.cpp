@@ -7,6 +7,8 @@
 #include "server-lite/serving/drains.h"
 #include "server-lite/serving/serving.h"
 #include "server-lite/serving/stop_budget.h"
+#include "server-lite/serving/surge.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -34,6 +36,8 @@ std::pair<std::string, std::string> drain_action(const State& state, const Alloc
         return {"cannot-move",
                 fmt::format("Cannot move: {}. It stops last, and after the drain the service is {}", obstacle,
                             serves_elsewhere(state, record) ? "degraded" : "down")};
+    if (accepts_surge(group_of(record)) && has(state, Feature::Surge))
+        return {"move", "Moves to another node, and stops when the replacement is healthy"};
     return {"move", single ? "Moves; the service is down until the replacement has started"
                            : "Moves to another node"};
 }

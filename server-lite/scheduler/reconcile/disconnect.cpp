@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/scheduler/reconcile/fallback.h"
+#include "server-lite/serving/surge.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
@@ -46,6 +47,18 @@ int64_t running_since(const AllocRecord& record) {
         if (task.lifecycle().hook().empty() && at != 0 && (first == 0 || at < first)) first = at;
     }
     return first;
+}
+
+bool has_main_process(const AllocRecord& record) {
+    const auto& states = record.alloc->task_states();
+    const auto runs = [&](const model::Task& task) {
+        const auto found = states.find(task.name());
+        return task.lifecycle().hook().empty() &&
+               (found == states.end() || found->second.state() == model::kTaskStateRunning);
+    };
+    return record.brief.client_status == model::kAllocClientRunning &&
+           record.brief.serving != model::Serving::NO_PROCESS &&
+           std::ranges::any_of(own_group(record).tasks(), runs);
 }
 
 }  // namespace
@@ -115,6 +128,7 @@ bool delays_successor(const State& state, const AllocRecord& record, int64_t now
 }
 
 bool original_wins(const AllocRecord& original, const AllocRecord& replacement, const Fallback& fallback) {
+    if (has_main_process(original) != has_main_process(replacement)) return has_main_process(original);
     if (fallback.withholds(*original.job) != fallback.withholds(*replacement.job))
         return fallback.withholds(*replacement.job) || replacement.brief.client_terminal;
     if (replacement.job->job_modify_index() > original.job->job_modify_index()) return false;
@@ -126,11 +140,8 @@ bool original_wins(const AllocRecord& original, const AllocRecord& replacement, 
         const int64_t old = running_since(original), fresh = running_since(replacement);
         if (old != 0 || fresh != 0) return fresh == 0 || (old != 0 && old <= fresh);
     }
-    const auto runs = [](const AllocRecord& one) {
-        return one.alloc->client_status() == model::kAllocClientRunning;
-    };
     const auto old = chosen_score(original.alloc.whole()), fresh = chosen_score(replacement.alloc.whole());
-    return !(fresh && (!old || *fresh > *old) && (runs(replacement) || !runs(original)));
+    return !(fresh && (!old || *fresh > *old));
 }
 
 bool has_failed_since_return(const model::Allocation& alloc) {
@@ -149,7 +160,7 @@ bool is_out_of_contact(const State& state, const model::Allocation& alloc) {
 }
 
 bool competes(const State& state, const model::Allocation& other, const model::Allocation& back) {
-    if (model::server_terminal(other) ||
+    if (model::server_terminal(other) || has_surged(other) ||
         other.deployment_status().canary() != back.deployment_status().canary())
         return false;
     if (!model::client_terminal(other)) return !is_out_of_contact(state, other);

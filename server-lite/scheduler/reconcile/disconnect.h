@@ -34,8 +34,8 @@ int64_t stopped_by_client_at(const AllocRecord& record, int64_t now);
 // Returns true if the allocation is stopped, but may still run, and no other one of its index may start yet.
 bool delays_successor(const State& state, const AllocRecord& record, int64_t now);
 
-// Chooses between a reconnected allocation and its replacement, by the `reconcile` setting of the original's
-// group.
+// Chooses between a reconnected allocation and its replacement. If only one has a process, that one wins.
+// Otherwise the `reconcile` setting of the original's group decides.
 bool original_wins(const AllocRecord& original, const AllocRecord& replacement, const Fallback& fallback);
 
 // Returns true for an allocation that was disconnected, has failed, and awaits a replacement.

@@ -39,7 +39,7 @@ bool GangMembers::holds(const GangMember& member) const {
 
 bool GangMembers::is_forced(const GangMember& member) const {
     return member.missing() && member.record->alloc->desired_transition().force_reschedule() &&
-           may_reschedule(*member.group);
+           (work_.job->type() == model::kJobTypeService || may_reschedule(*member.group));
 }
 
 std::optional<int64_t> GangMembers::retry_time(const GangMember& member) const {

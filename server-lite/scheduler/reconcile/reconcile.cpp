@@ -10,6 +10,8 @@
 #include "server-lite/scheduler/reconcile/fallback.h"
 #include "server-lite/scheduler/reconcile/gang_end.h"
 #include "server-lite/scheduler/reconcile/run_controls.h"
+#include "server-lite/serving/drains.h"
+#include "server-lite/serving/surge.h"
 
 namespace drover::server {
 namespace {
@@ -88,6 +90,11 @@ class Reconciler {
         for (const auto& [id, record] : of.allocs) {
             if (outvoted.contains(id)) continue;
             const auto& alloc = *record->alloc;
+            if (has_surged(alloc)) {
+                if (!bridges_surge(in_.state, record))
+                    stop(record, model::STOP_MIGRATING, is_gone(in_.state, alloc.node_id()));
+                continue;
+            }
             const bool canary = alloc.deployment_status().canary();
             if (canary && !rollout_.tries(alloc)) {
                 if (!model::server_terminal(alloc)) stop_unneeded(record);
@@ -105,12 +112,17 @@ class Reconciler {
             } else if (is_away(alloc) &&
                        !(alloc.desired_transition().migrate() && alloc.next_allocation().empty())) {
                 sort_away(group, record, s);
-            } else if (alloc.desired_transition().migrate()) {
+            } else if (alloc.desired_transition().migrate() || (!canary && is_due_for_surge(group, alloc))) {
                 s.migrate.emplace(id, record);
             } else {
                 s.keep.emplace(id, record);
             }
         }
+    }
+
+    bool is_due_for_surge(const model::TaskGroup& group, const model::Allocation& alloc) const {
+        return awaits_surge(alloc) && accepts_surge(group) &&
+               in_.state.node(alloc.node_id())->has_drain_strategy();
     }
 
     bool is_away(const model::Allocation& alloc) const { return is_out_of_contact(in_.state, alloc); }
@@ -154,7 +166,7 @@ class Reconciler {
         std::multimap<std::string_view, AllocPtr> named;
         const auto is_back = [&](const model::Allocation& alloc) {
             return (!alloc.alloc_states().empty() || !alloc.next_allocation().empty()) &&
-                   !model::terminal(alloc) && !is_away(alloc);
+                   !model::terminal(alloc) && !is_away(alloc) && !has_surged(alloc);
         };
         for (const auto& [id, record] : of.allocs) {
             if (!is_back(*record->alloc) && !has_failed_since_return(*record->alloc)) continue;
@@ -189,7 +201,8 @@ class Reconciler {
 
     // Returns when the failed allocation is replaced, if ever. The time is exactly `now` if that is due.
     std::optional<int64_t> retry_time(const model::TaskGroup& group, const model::Allocation& alloc) const {
-        if (alloc.desired_transition().force_reschedule() && may_reschedule(group)) return in_.now;
+        if (alloc.desired_transition().force_reschedule() && (!batch_ || may_reschedule(group)))
+            return in_.now;
         const auto at = rollout_.judges(alloc) ? std::nullopt : reschedule_time(alloc, group, in_.now);
         const bool due =
             at && (alloc.followup_eval_id() == in_.eval.id() || *at - in_.now <= kRescheduleWindow);
@@ -228,7 +241,8 @@ class Reconciler {
         stop_excess(out.count, s, out.names);
         for (const auto* migrating : {&s.migrate, &out.canaries.migrate})
             for (const auto& [id, record] : *migrating)
-                stop(record, model::STOP_MIGRATING);  // also without room for the next one
+                if (record->alloc->desired_transition().migrate())  // otherwise its replacement starts first
+                    stop(record, model::STOP_MIGRATING);            // also without room for the next one
         for (const auto& [id, record] : out.canaries.lost) stop(record, model::STOP_NODE_LOST, true);
         return out;
     }
@@ -274,7 +288,7 @@ class Reconciler {
             fresh = group.max_concurrent();
         }
         for (int64_t i = 0; i < fresh; ++i)
-            out_.place.push_back(fallback_.resolve({names.next(), &group, nullptr, std::nullopt, false}));
+            out_.place.push_back(addition({names.next(), &group, nullptr, std::nullopt, false}, allocs));
         desired.set_place(desired.place() + static_cast<uint64_t>(fresh));
 
         if (tried == 0 && !destructive.empty())
@@ -291,9 +305,35 @@ class Reconciler {
                       desired.destructive_update() + desired.in_place_update() + desired.canary(), allocs,
                       tried);
         const bool settled = destructive.empty() && desired.in_place_update() == 0 && missing == 0 &&
-                             replaced == 0 && s.migrate.empty() && s.later.empty() &&
+                             replaced <= count_excused(s) && s.migrate.empty() && s.later.empty() &&
                              (s.away.empty() || !s.keep.empty());
         return settled && rollout_.done(group, s.keep) && rollout_.done(group, s.away);
+    }
+
+    // Returns how many missing replicas the deployment does not wait for: those that a drain has left without
+    // a node, once another is healthy in the new version.
+    int64_t count_excused(const Sorted& s) const {
+        const auto is_proof = [&](const auto& one) {
+            return runs_this_version(*one.second) && one.second->brief.healthy.value_or(false);
+        };
+        if (std::ranges::none_of(s.keep, is_proof)) return 0;
+        return std::ranges::count_if(s.missed,
+                                     [&](const auto& one) { return is_stranded(in_.state, *one.second); });
+    }
+
+    // Scaling during an update adds replicas of the good version, until the new tasks have been healthy.
+    PlaceWish addition(PlaceWish wish, const AllocSet& allocs) const {
+        if (in_.eval.triggered_by() != model::kTriggerScaling || !rolls(*wish.group))
+            return fallback_.resolve(std::move(wish));
+        const auto has_these_tasks = [&](const model::Job& version) {
+            return model::group_update(version, *in_.job, wish.group->name()) == model::GroupUpdate::InPlace;
+        };
+        const auto is_proof = [&](const auto& one) {
+            return one.second->brief.healthy.value_or(false) && has_these_tasks(*one.second->job);
+        };
+        const auto good = fallback_.good_version(wish.group->name());
+        const bool is_unproven = good && !has_these_tasks(*good) && std::ranges::none_of(allocs, is_proof);
+        return is_unproven ? fallback_.downgrade(std::move(wish)) : fallback_.resolve(std::move(wish));
     }
 
     // Returns the count up to which allocations without a predecessor are placed now.

@@ -13,6 +13,7 @@
 namespace drover::server {
 
 inline constexpr int64_t kRescheduleWindow = kSecond;  // what is due this soon is due now
+inline constexpr std::string_view kTriggerRescheduleDelay = "alloc-reschedule";
 
 struct StopWish {
     AllocPtr alloc;
@@ -39,7 +40,7 @@ struct PlaceWish {
 struct LaterWish {   // an allocation is to be looked at again: after its delay, or when its node is given up
     AllocPtr alloc;  // null if the evaluation is for a whole gang
     int64_t at = 0;  // unix ns
-    std::string_view trigger = "alloc-reschedule";
+    std::string_view trigger = kTriggerRescheduleDelay;
 };
 // Whether no evaluation is going to come back to it. The one that was to may have been dropped for a newer
 // one, or is about to be: one that is due waits only for the job's turn.

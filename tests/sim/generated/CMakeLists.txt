@@ -21,6 +21,7 @@ drover_test(NAME cluster_sim_generated LABEL sim PCH SERVER TIMEOUT 900
     observer.cpp
     runner.cpp
     scenario.cpp
+    services_test.cpp
     teams.cpp
     user.cpp
 )

@@ -36,8 +36,13 @@ std::map<std::string, ReplicaHistory> other_replicas(const Ledger& ledger, const
             continue;
         auto& replica = replicas[other.slot];
         const bool taken = other.taken_at > main->started_at;
-        replica.may_serve |=
-            !taken && (main->running || other.node_failed || main->ended_at > now - kReportDelayMaxNs);
+        const bool known_to_fail_check = main->running && other.fails_check() && !other.node_failed &&
+                                         other.check_failed_at < now - kReportDelayMaxNs;
+        replica.may_serve |= !taken && !known_to_fail_check &&
+                             (main->running || other.node_failed || main->ended_at > now - kReportDelayMaxNs);
+        if (known_to_fail_check && other.check_failed_at - other.check_passed_at > kEstablishedNs &&
+            other.check_passed_at > main->started_at && other.index < count)
+            replica.served_until = std::max(replica.served_until, other.check_failed_at - kRequestDelayMaxNs);
         const bool crashed = !main->running && !main->told_to_stop && other.was_healthy &&
                              main->ended_at - main->started_at > kEstablishedNs;
         if ((taken || crashed) && other.index < count)
@@ -45,6 +50,14 @@ std::map<std::string, ReplicaHistory> other_replicas(const Ledger& ledger, const
                 std::max(replica.served_until, taken ? other.taken_at : main->ended_at - kRequestDelayMaxNs);
     }
     return replicas;
+}
+
+// Returns true if a drain has stopped the replica, and the servers know that and have found no node for it.
+bool is_stranded(const Ledger& ledger, const std::string& slot) {
+    const Attempt* last = nullptr;
+    for (const auto& [id, one] : ledger.attempts)
+        if (one.slot == slot && (!last || one.placed_at > last->placed_at)) last = &one;
+    return last && last->drained && last->reported_at != 0;
 }
 
 int64_t memory_of(const AllocRecord& record) {
@@ -117,6 +130,42 @@ void check_unproven_update(Ledger& ledger, const State& state, const AllocRecord
                  describe(attempt));
 }
 
+bool has_established_process(const Attempt& attempt, int64_t now) {
+    const auto* main = last_main(attempt);
+    return main && main->running && !main->told_to_stop && main->started_at < now - kReportDelayMaxNs;
+}
+
+// Checks that of two duplicates, the one with a process is not stopped for one that has long had none.
+void check_duplicate(Ledger& ledger, const State& state, const AllocRecord& stopped) {
+    const auto& loser = ledger.attempt(*stopped.alloc, *stopped.job);
+    const int64_t now = stopped.brief.modify_time;
+    if (stopped.brief.stop_reason != model::STOP_DUPLICATE || !has_established_process(loser, now)) return;
+    const auto may_run = [&](const AllocPtr& record) {
+        const auto& other = ledger.attempt(*record->alloc, *record->job);
+        const auto* main = last_main(other);
+        return other.slot == loser.slot && other.id != loser.id && main &&
+               (main->running || other.succeeded() || main->ended_at > now - kReportDelayMaxNs);
+    };
+    ledger.check("the duplicate with a process stays",
+                 std::ranges::any_of(state.job_allocs(stopped.brief.ns, stopped.brief.job_id), may_run),
+                 describe(loser));
+}
+
+// Checks that a drain which has started the replacement first keeps the old allocation until that is healthy.
+void check_surge(Ledger& ledger, const State& state, const model::Job& job, const AllocRecord& stopped) {
+    const auto& old = ledger.attempt(*stopped.alloc, *stopped.job);
+    const auto next = state.alloc(stopped.alloc->next_allocation());
+    if (!old.surges || old.node_failed || stopped.alloc->desired_transition().migrate() || !next ||
+        next->brief.terminal() || !next->alloc->next_allocation().empty() ||
+        next->job->job_modify_index() != job.job_modify_index() ||
+        stopped.brief.stop_reason != model::STOP_MIGRATING)
+        return;
+    ledger.check(
+        "a surge ends with a healthy replacement",
+        next->brief.healthy.value_or(false) || ledger.attempt(*next->alloc, *next->job).has_been_healthy,
+        describe(old));
+}
+
 // A leader's last decision can be committed long after its death. The evaluation in that entry has its time.
 int64_t drain_decided_at(const State& state, const AllocRecord& before, const AllocRecord& after) {
     int64_t time = 0;
@@ -129,11 +178,12 @@ int64_t drain_decided_at(const State& state, const AllocRecord& before, const Al
 
 }  // namespace
 
-void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attempt, int64_t began,
-                          int64_t now) {
+void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attempt, int64_t began, int64_t now,
+                          StopKind kind) {
     const auto* main = last_main(attempt);
     if (!main || !main->running || main->told_to_stop || main->started_at > now - kReportDelayMaxNs ||
-        attempt.node_failed || attempt.canary ||
+        attempt.node_failed || attempt.canary || attempt.fails_check() ||
+        attempt.check_passed_at > now - kReportDelayMaxNs ||
         std::max(attempt.taken_at, attempt.restart_began_at) > main->started_at)
         return;
     const auto* group = model::find_group(job, attempt.alloc->task_group());
@@ -142,11 +192,14 @@ void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attemp
     int64_t down = 1, serving = 0;
     for (const auto& [slot, replica] : other_replicas(ledger, attempt, group->count(), now)) {
         serving += replica.may_serve;
-        down += !replica.may_serve && replica.served_until >= began;
+        down += !replica.may_serve && replica.served_until >= began &&
+                (kind == StopKind::Drain || !is_stranded(ledger, slot));
     }
     if (job.type() == model::kJobTypeService || !ledger.nodes_have_left)
         ledger.check("stops share a budget", down <= group->update().max_parallel(), describe(attempt));
-    if (group->count() > 1) ledger.check("the last serving replica stays", serving > 0, describe(attempt));
+    const bool replaces_all = kind == StopKind::Update && group->update().replaces_all();
+    if (group->count() > 1 && !replaces_all)
+        ledger.check("the last serving replica stays", serving > 0, describe(attempt));
 }
 
 void check_restored_services(Ledger& ledger, const State& before, const State& saved, const State& after) {
@@ -198,6 +251,11 @@ void check_availability(Ledger& ledger, const State& state, const AllocRecord* b
     auto& attempt = ledger.attempt(*after.alloc, *after.job);
     attempt.was_healthy = after.brief.healthy.value_or(false);
     attempt.has_been_healthy |= attempt.was_healthy;
+    attempt.drained = after.brief.stop_reason == model::STOP_MIGRATING;
+    if (before && !before->brief.server_terminal && after.brief.server_terminal) {
+        check_duplicate(ledger, state, after);
+        check_surge(ledger, state, *job, after);
+    }
     if (!before || before->brief.terminal() || before->alloc->desired_transition().migrate() ||
         model::runs_to_completion(job->type()))
         return;
@@ -211,20 +269,21 @@ void check_availability(Ledger& ledger, const State& state, const AllocRecord* b
         const auto deployment = state.deployment(next->brief.deployment_id);
         const int64_t now = next->brief.create_time;
         return check_voluntary_stop(ledger, *next->job, attempt, deployment ? deployment->create_time() : now,
-                                    now);
+                                    now, StopKind::Update);
     }
     // A drain that reaches its deadline ends in the same log entry.
     if (const auto node = state.node(after.brief.node_id);
         after.alloc->desired_transition().migrate() && !attempt.stopped_by_hand && node &&
         node->has_drain_strategy() && job->job_modify_index() < after.brief.modify_index)
         check_voluntary_stop(ledger, *job, attempt, node->drain_strategy().started_at(),
-                             drain_decided_at(state, *before, after));
+                             drain_decided_at(state, *before, after), StopKind::Drain);
     else if (after.alloc->desired_transition().migrate() && !attempt.stopped_by_hand &&
              (is_on_evacuated_gpu(state, after) ||
               (node && serves_at_lost_address(*node, *after.job, *after.alloc))) &&
              node_ready(*node) && job->job_modify_index() < after.brief.modify_index)
-        check_voluntary_stop(ledger, *job, attempt, node->status_updated_at() * kSecond,
-                             drain_decided_at(state, *before, after));
+        check_voluntary_stop(ledger, *job, attempt,
+                             std::max(node->status_updated_at() * kSecond, ledger.evacuated_at[node->name()]),
+                             drain_decided_at(state, *before, after), StopKind::Drain);
 }
 
 }  // namespace drover::server::sim::generated

@@ -31,6 +31,12 @@ void Client::start_process(Attempt& attempt, const std::string& task, const std:
     auto& process = ledger.start(attempt, task, task_id);
     if (const int64_t seconds = task_setting(attempt, process, "MISSES_PEERS_IN"))
         watch_peers(*this, attempt, process, seconds * kSecond);
+    if (const int64_t seconds = task_setting(attempt, process, "WARMS_UP")) {
+        set_check(attempt, false);
+        world.after(seconds * kSecond, [this, &attempt, &process] {
+            if (process.running) set_check(attempt, true);
+        });
+    }
     const int64_t index =
         model::runs_on_every_node(attempt.alloc->job().type()) ? node_.name().back() - '0' : attempt.index;
     if (task_setting(attempt, process, "BROKEN") != 0 ||
@@ -40,6 +46,14 @@ void Client::start_process(Attempt& attempt, const std::string& task, const std:
         exit_process(attempt, process,
                      (seconds + index * task_setting(attempt, process, "STAGGER")) * kSecond,
                      task_setting(attempt, process, "FAILS", -1) == index ? 1 : 0);
+}
+
+void Client::set_check(Attempt& attempt, bool passes) {
+    ledger.note(fmt::format("  {} {} its check", describe(attempt), passes ? "passes" : "fails"));
+    (passes ? attempt.check_passed_at : attempt.check_failed_at) = world.unix_now();
+    after(kMillisecond, [this, id = attempt.id] {
+        if (runners.contains(id)) runners.at(id)->evaluate();
+    });
 }
 
 void Client::signal_process(Attempt& attempt, Process& process, int64_t kill_timeout) {
@@ -188,6 +202,8 @@ bool Client::change_address() {
 }
 
 bool Client::change_hardware(std::string_view verb) {
+    if (verb == "change-address" || verb == "evacuate-gpu")
+        ledger.evacuated_at.try_emplace(node_.name(), world.unix_now());
     if (verb == "change-address") return change_address();
     if (verb == "break-disk") return set_disk_broken(true);
     const bool repaired_disk = verb == "repair-hardware" && set_disk_broken(false);
@@ -395,10 +411,13 @@ void Client::request_restart(const std::string& id, int64_t since) {
         while (job && job->job_modify_index() > response.meta().index())
             job = state->job_version(namespace_of(attempt.job_id), attempt.job_id, job->version() - 1);
         ledger.note(fmt::format("  {} may restart", describe(attempt)));
+        if (const auto record = state ? state->alloc(id) : nullptr; record && record->brief.server_terminal)
+            ledger.check("a stopped allocation gets no turn",
+                         record->brief.alloc_modify_index > response.meta().index(), describe(attempt));
         if (const auto record = job && !job->stop() ? state->alloc(id) : nullptr;
             record && !record->brief.terminal() &&
             world.unix_now() < since + model::template_deadline(attempt.group()) / 2)
-            check_voluntary_stop(ledger, *job, attempt, since, world.unix_now());
+            check_voluntary_stop(ledger, *job, attempt, since, world.unix_now(), StopKind::Restart);
         attempt.stop_allowed = true;
         attempt.restart_began_at = world.unix_now();
         runners.at(id)->input(agent::alloc_event::Restart{{"main"}, "a template has changed"});

@@ -30,6 +30,7 @@ class Runner : public std::enable_shared_from_this<Runner> {
     void input(const agent::AllocInput& event);
     void input(const std::string& task, const agent::TaskInput& event);
     void servers_silent(int64_t for_ns) { input(agent::alloc_event::ServersSilent{for_ns, received_at_}); }
+    void evaluate();  // after a change of its tasks or its check
     void deliver_exits();
     void check_shutdown(int64_t began_at);  // once the tasks have stopped
     void write_status(model::Allocation& out) const;
@@ -89,6 +90,7 @@ class Client {
 
     // The driver. Its processes outlive the agent.
     void start_process(Attempt& attempt, const std::string& task, const std::string& task_id);
+    void set_check(Attempt& attempt, bool passes);
     void signal_process(Attempt& attempt, Process& process, int64_t kill_timeout);
     void warn_process(Attempt& attempt, Process& process);
     void exit_process(Attempt& attempt, Process& process, int64_t delay, int code);

@@ -48,8 +48,8 @@ std::string service_difference(const Cluster& cluster, const model::Job& job) {
         if (attempt.job_id == job.id() && attempt.runs("main"))
             running.insert(release_of(attempt.alloc->job()) == release_of(job) ? attempt.slot
                                                                                : "outdated " + attempt.slot);
-    const bool out_of_attempts =
-        has_failed(cluster.ledger, job) && !job.task_groups(0).reschedule_policy().unlimited();
+    const bool out_of_attempts = job.type() == model::kJobTypeService && has_failed(cluster.ledger, job) &&
+                                 !job.task_groups(0).reschedule_policy().unlimited();
     if (out_of_attempts ? std::ranges::includes(wanted, running) : wanted == running) return "";
     return fmt::format("{} runs [{}] instead of [{}]", job.id(), fmt::join(running, " "),
                        fmt::join(wanted, " "));
@@ -67,6 +67,12 @@ bool is_excused(const State& state, const model::Job& job) {
 bool may_delay_reclaim(const State& state, const Attempt& attempt, int64_t now) {
     const auto quota = state.quotas.get(namespace_of(attempt.job_id));
     return quota && now < attempt.processes.front().started_at + quota->limits(0).min_run_time();
+}
+
+// Returns true if another replica may leave its GPU or address once this one is healthy.
+bool may_delay_evacuation(Cluster& cluster, const AllocRecord& record) {
+    return !cluster.ledger.evacuated_at.empty() && !record.brief.healthy &&
+           cluster.world.unix_now() < record.brief.create_time + kMinute;
 }
 
 // Returns what has not reached its final state yet, or an empty string.
@@ -92,6 +98,8 @@ std::string unsettled(Cluster& cluster) {
             return describe(attempt) + " still runs";
         if (active && may_delay_reclaim(*state, attempt, cluster.world.unix_now()))
             return describe(attempt) + " is within its minimum run time";
+        if (active && may_delay_evacuation(cluster, *record))
+            return describe(attempt) + " is not healthy yet";
     }
     std::string found;
     state->jobs.each([&](std::string_view key, const JobPtr& job) {
@@ -119,7 +127,7 @@ void repair(Cluster& cluster, User& user) {
         for (const char* verb : {"reconnect", "boot", "undrain", "repair-volume", "repair-hardware"})
             user.perform({verb, {{"node", std::to_string(node)}}});
     for (const auto& job : all_jobs(cluster)) {
-        user.perform({"resume-task", {{"job", job->id()}}});
+        for (const char* verb : {"resume-task", "repair-checks"}) user.perform({verb, {{"job", job->id()}}});
         if (job->has_periodic() && !job->stop()) user.perform({"stop", {{"job", job->id()}}});
     }
 }

@@ -81,9 +81,11 @@ void check_excuses(Ledger& ledger, const model::Job& job, const std::string& slo
     if (job.type() != model::kJobTypeBatch || job.stop() || !group.gang().empty()) return;
     const Attempt* last = nullptr;
     int attempts = 0;
+    bool is_forgotten = false;  // a restore cannot tell whether an attempt that was collected had started
     for (const auto& [id, attempt] : ledger.attempts) {
         if (attempt.slot != slot) continue;
         ++attempts;
+        is_forgotten |= attempt.collected;
         if (!last || attempt.placed_at > last->placed_at) last = &attempt;
     }
     // The servers believe a client only if they have not given its allocation up.
@@ -91,7 +93,7 @@ void check_excuses(Ledger& ledger, const model::Job& job, const std::string& slo
     if (last->first_version > job.job_modify_index()) return;  // a restore has removed its version
     if (outcome == model::kRunPreempted || outcome == model::kRunInterrupted)
         ledger.check("an attempt that never started is repeated",
-                     !last->processes.empty() || last->node_failed, describe(*last));
+                     !last->processes.empty() || last->node_failed || is_forgotten, describe(*last));
     if (outcome != model::kRunFailed || attempts > 5) return;
     const bool may_repeat =
         !group.has_requeue() || group.requeue() || group.reschedule_policy().attempts() > 0;

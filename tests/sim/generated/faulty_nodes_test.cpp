@@ -1,32 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // What becomes of whole jobs when one of two nodes is broken.
-#include <gtest/gtest.h>
-
-#include "base/log.h"
-#include "proto/cluster/health.pb.h"
 #include "proto/cluster/queue.pb.h"
 #include "proto/cluster/runs.pb.h"
-#include "tests/sim/generated/cluster.h"
+#include "tests/sim/generated/played_scenario.h"
 
 namespace drover::server::sim::generated {
 
 namespace {
 
 // Four trials of 450 MB fit on a node.
-class FaultyNode : public ::testing::Test {
+class FaultyNode : public PlayedScenario {
  protected:
-    FaultyNode() { log::set_level(log::Level::Off); }
-    void TearDown() override { EXPECT_EQ(cluster_->ledger.violation(), ""); }
-
-    void play(const std::string& text) {
-        for (const auto& step : parse_scenario(text))
-            if (step.verb == "cluster")
-                user_.emplace(cluster_.emplace(step, coverage_, false));
-            else if (step.verb == "wait")
-                cluster_->wait(step.number("s"));
-            else
-                EXPECT_TRUE(user_->perform(step)) << format_step(step);
-    }
     void occupy_first_node(int seconds) {
         play(fmt::format("run job=busy placement=pinned memory=1900 runs={}\nwait s=2", seconds));
     }
@@ -43,14 +27,6 @@ class FaultyNode : public ::testing::Test {
             return entry.second.job_id == "a" && entry.second.node == node;
         });
     }
-    std::string problems() {
-        std::string out;
-        const auto health = cluster_->servers->call_sync<cluster::ProblemsResponse>("ClusterHealth.Problems",
-                                                                                    cluster::ListRequest());
-        for (const auto& one : health.value().list().problems())
-            out += one.kind() + ": " + one.description() + "\n";
-        return out;
-    }
     std::string queue_reason() {
         const auto queue =
             cluster_->servers->call_sync<cluster::QueueResponse>("Queue.List", cluster::QueueRequest());
@@ -60,10 +36,6 @@ class FaultyNode : public ::testing::Test {
                        (job.expected_start() ? ", with a start" : "");
         return "";
     }
-
-    Coverage coverage_;
-    std::optional<Cluster> cluster_;
-    std::optional<User> user_;
 };
 
 TEST_F(FaultyNode, ASweepWithOneRetryLosesNoTrial) {

@@ -70,7 +70,8 @@ void check_gang_restart(Ledger& ledger, const State& state, const AllocRecord& p
     const auto placed_together =
         std::ranges::count(state.job_allocs(job.namespace_(), job.id()), placed.brief.create_index,
                            [](const AllocPtr& one) { return one->brief.create_index; });
-    const bool is_whole = placed_together > 1 && placed_together == job.task_groups(0).count();
+    const bool is_whole =
+        placed_together > 1 && placed_together == job.task_groups(0).count() * job.task_groups_size();
     if (!is_whole || node->modify_index() > placed.brief.create_index) return;
     const auto handover = handover_of(state, placed, placed.brief.create_time + 2 * kSecond);
     ledger.check("a gang restarts together",

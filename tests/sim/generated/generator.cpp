@@ -134,6 +134,7 @@ const std::vector<std::vector<std::string_view>> kRoutineWork = {
     {"crash-task job pick=0", "crash-task job pick=1", "edit job tasks broken?", "crash-task job pick=2"},
     {"change-template job"},
     {"crash-task job pick=0|1|2"},
+    {"break-check job pick=0|1|2", "repair-checks job"},
     {"drain node deadline=0|300", "wait s=20|60", "undrain node"},
 };
 
@@ -319,13 +320,17 @@ class Generator {
             step.settings["memory"] = "600";
         }
         if (routine_ && name == "a") {
-            step.settings.merge(choose("run parallel=1|1|2 auto-revert? memory=100|600").settings);
+            step.settings.merge(
+                choose("run parallel=1|1|2 auto-revert? memory=100|600 warms-up=2|9?").settings);
+            if (type == 's' && pick(4) == 0)
+                step.settings.merge(choose("run canary=1 auto-promote").settings);
             if (type == 's') step.settings["count"] = std::to_string(2 + pick(3));
         }
         for (const auto& feature : features_)
             if (feature.types.find(type) != std::string::npos && !step.has(std::string(feature.excludes)) &&
                 pick(4) > 0)
                 step.settings.merge(choose(std::string("run ").append(feature.settings)).settings);
+        if (step.has("canary")) step.settings.erase("gang");
         if (name == "a" || std::tolower(types_.at("a")) != 'b') step.settings.erase("needs");
         if (routine_ && name == "a" && type == 's' && types_.contains("migration"))
             step.settings["needs"] = "migration";

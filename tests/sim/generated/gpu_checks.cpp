@@ -44,6 +44,16 @@ int64_t count_blocked(const GpuView& view, const std::string& team) {
                                  [&](const auto& one) { return one.second->namespace_() == team; });
 }
 
+// A replacement that was stopped while it waited for its predecessor uses quota until that has ended too.
+bool has_unstarted_stops(const GpuView& view, const model::Job& job) {
+    bool found = false;
+    view.state->allocs.each([&](std::string_view, const AllocPtr& record) {
+        found |= record->brief.ns == job.namespace_() && record->brief.server_terminal &&
+                 record->brief.client_status == model::kAllocClientPending;
+    });
+    return found;
+}
+
 // What the queue report says about one job.
 struct QueueEntry {
     QueueEntry(const cluster::QueueStatus& queue, const model::Job& job) {
@@ -57,6 +67,7 @@ struct QueueEntry {
             text = fmt::format("{} ({}: {})", job.id(), row.reason(), row.description());
             names_reservation = row.description().find("reserv") != std::string::npos;
             names_delay = row.description().find("since the restore") != std::string::npos;
+            names_stops = row.description().contains("still stopping");
             // A covered service precedes its team's batch work, whatever its place.
             follows_own_team |=
                 names_reservation && std::ranges::any_of(queue.jobs(), [&](const auto& other) {
@@ -70,7 +81,7 @@ struct QueueEntry {
     }
 
     bool listed = false, names_reservation = false, follows_reservation = false, follows_own_team = false;
-    bool names_delay = false;
+    bool names_delay = false, names_stops = false;
     std::string text;
 };
 
@@ -430,13 +441,12 @@ void GpuChecks::check_waiting_jobs() {
         if (!response || cluster_.state()->index != view.state->index) return;  // the call takes time
         const QueueEntry entry(response->queue(), *job);
         // A job of its own team can have the first claim on the guarantee, or reserve the quota.
+        const bool is_delayed = entry.names_delay || (entry.names_stops && has_unstarted_stops(view, *job));
         if (can_claim)
-            ledger.check("a guarantee can be claimed", entry.follows_own_team || entry.names_delay,
-                         entry.text);
+            ledger.check("a guarantee can be claimed", entry.follows_own_team || is_delayed, entry.text);
         if (fits)
             ledger.check("no GPU idles while work fits",
-                         entry.follows_reservation || entry.names_reservation || entry.names_delay,
-                         entry.text);
+                         entry.follows_reservation || entry.names_reservation || is_delayed, entry.text);
         if (is_service) ledger.check("a waiting GPU service is listed", entry.listed, id);
     }
 }

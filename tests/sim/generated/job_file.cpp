@@ -105,6 +105,7 @@ class JobFile {
         add("exits-cleanly", "EXITS_CLEANLY = '1'");
         if (name != "main") return add("}; resources {; cpu = 10; memory = 10; }; }");
         add("stagger", "STAGGER = '%'");
+        add("warms-up", "WARMS_UP = '%'");
         add("fails", "FAILS = '%'");
         if (step_.has("gang")) add("misses-peers", "MISSES_PEERS_IN = '%'");
         add("}; resources {");
@@ -117,6 +118,9 @@ class JobFile {
         add("chips", "device 'acme/npu/chip' { count = % }");
         add("chip-cores", "device 'acme/npu/core' { count = % }");
         add("}");
+        add("warms-up",
+            "service {; provider = 'nomad'; name = 'web'; check {; type = 'script'; command = 'probe';"
+            "interval = '1s'; timeout = '1s'; }; }");
         add("leader", "leader = true");
         add("requeue", "init {}");
         add("task-delay", "shutdown_delay = '%s'");

@@ -149,7 +149,7 @@ void Ledger::check_overlap(const Attempt& attempt, const Attempt& other, const s
         block.wait_until_lost() && &older == &other && other.runs() && !older.abandoned && task != "poststop")
         check("a requeue waits for lost_after",
               world_.unix_now() >= older.placed_at + block.lost_after() - kSecond, describe(newer));
-    if (newer.canary || older.canary || older.released || newer.released) return;
+    if (newer.canary || older.canary || older.surges || older.released || newer.released) return;
     if (newer.unreachable && !is_guarded(newer)) return;
     if (const auto& block = older.group().disconnect();
         block.wait_until_lost() && newer.previous == older.id && other.runs() && !older.stop_allowed &&

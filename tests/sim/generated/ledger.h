@@ -31,16 +31,20 @@ struct Attempt {
     uint64_t first_version = 0;  // JobModifyIndex
     int64_t placed_at = 0;
     bool canary = false;
+    bool surges = false;  // a drain starts its replacement first
+    bool drained = false;
+    int64_t check_failed_at = 0, check_passed_at = 0;  // its service's check fails while the first is later
+    bool check_broken = false;
     std::shared_ptr<const model::Allocation> alloc;  // as its client last received it; null before that
     std::deque<Process> processes;
 
-    bool stop_known = false;      // its client has received a stop
-    bool unreachable = false;     // the servers gave up its node before they knew of its end
-    bool node_failed = false;     // its node had any fault
-    bool agent_down = false;      // its tasks ran without an agent
-    bool released = false;        // an operator or a restore gave it up
-    bool abandoned = false;       // likewise, but not merely by a stop or a drain
-    bool collected = false;       // the servers had removed it when a restore brought it back
+    bool stop_known = false;   // its client has received a stop
+    bool unreachable = false;  // the servers gave up its node before they knew of its end
+    bool node_failed = false;  // its node had any fault
+    bool agent_down = false;   // its tasks ran without an agent
+    bool released = false;     // an operator or a restore gave it up
+    bool abandoned = false;    // likewise, but not merely by a stop or a drain
+    bool collected = false;    // the servers had removed it when a restore brought it back
     bool stop_allowed = false, repeat_allowed = false;
     bool has_disk = false, inherited_disk = false;
     int64_t reported_at = 0;  // when the servers stored its end
@@ -59,6 +63,7 @@ struct Attempt {
     bool task_succeeded(std::string_view task) const;
     bool succeeded() const;
     bool has_failed_process() const;
+    bool fails_check() const { return check_failed_at > check_passed_at; }
 };
 
 // Records, for all indexes or for single ones, the log index at which the user last allowed something.
@@ -108,9 +113,10 @@ class Ledger {
     // Returns true if the attempt's success must keep its index from running again.
     bool success_binds(const Attempt& attempt);
 
-    std::map<std::string, Attempt> attempts;   // by allocation ID
-    std::map<std::string, JobIntent> intents;  // by job ID
-    bool nodes_have_left = false;              // a system job needs no replica on such a node
+    std::map<std::string, Attempt> attempts;      // by allocation ID
+    std::map<std::string, JobIntent> intents;     // by job ID
+    std::map<std::string, int64_t> evacuated_at;  // by node: when it lost a GPU or an address
+    bool nodes_have_left = false;                 // a system job needs no replica on such a node
 
  private:
     void check_overlap(const Attempt& attempt, const Attempt& other, const std::string& task);

@@ -118,6 +118,7 @@ void Observer::observe_allocs(const State& state) {
         attempt.unreachable |= status == model::kAllocClientLost || status == model::kAllocClientUnknown ||
                                !alloc.alloc_states().empty();
         attempt.node_failed |= attempt.unreachable;
+        attempt.surges |= alloc.desired_transition().replace_first();
         if (before && before->brief.stop_reason != model::STOP_NODE_LOST &&
             record->brief.stop_reason == model::STOP_NODE_LOST)
             given_up.insert(record->brief.node_id);
@@ -260,7 +261,8 @@ void Observer::check_index(const model::Job& job, const model::RunIndex& range, 
         if (!attempt.alloc || attempt.job_id != job.id()) continue;
         failed |= (attempt.slot == slot || !gang.empty()) && attempt.has_failed_process();
         if (attempt.slot != slot) continue;
-        succeeded |= attempt.succeeded() && (job.stop() || release_of(attempt.alloc->job()) == release_of(job));
+        succeeded |=
+            attempt.succeeded() && (job.stop() || release_of(attempt.alloc->job()) == release_of(job));
         must_succeed |= !attempt.unreachable && ledger.success_binds(attempt);
     }
 

@@ -81,8 +81,19 @@ void Runner::input(const std::string& task, const agent::TaskInput& event) {
     if (std::exchange(evaluation_posted_, true)) return;
     after(kMillisecond, [this] {
         evaluation_posted_ = false;
-        input(alloc_event::TasksChanged{});
+        evaluate();
     });
+}
+
+void Runner::evaluate() {
+    agent::ChecksView checks;
+    if (attempt.check_failed_at != 0 && attempt.runs("main")) {
+        checks.answered = 1;
+        checks.healthy = attempt.fails_check() ? 0 : 1;
+        checks.since_ns = attempt.check_passed_at;
+        checks.critical = attempt.fails_check() ? "no response" : "";
+    }
+    input(alloc_event::TasksChanged{checks});
 }
 
 void Runner::perform(const agent::AllocAction& action) {

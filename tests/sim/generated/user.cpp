@@ -291,8 +291,19 @@ bool User::change_alloc(const Step& step) {
                 one.second->input(Pause{"main", std::nullopt});
         return true;
     }
+    if (step.verb == "repair-checks") {
+        for (const auto& [slot, one] : live)
+            if (std::exchange(one.second->attempt.check_broken, false))
+                one.first->set_check(one.second->attempt, true);
+        return true;
+    }
     const auto [client, runner] = std::next(live.begin(), step.number("pick") % std::ssize(live))->second;
     auto& attempt = runner->attempt;
+    if (step.verb == "break-check") {
+        if (attempt.check_passed_at == 0 || attempt.fails_check()) return false;
+        client->set_check(attempt, false);
+        return attempt.check_broken = true;
+    }
     attempt.stop_allowed = true;
     if (step.verb == "stop-alloc") {
         attempt.stopped_by_hand = true;
