@@ -75,10 +75,9 @@ job "shop" {
         }
       }
     }
-    """ + VERSION_CONSTRAINT + """
   }
 }
-"""
+""".replace("service {", VERSION_CONSTRAINT + "\nservice {")
 
 
 def consul_job(name: str = "web", check_restart: bool = False) -> str:

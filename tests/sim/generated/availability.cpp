@@ -132,7 +132,8 @@ void check_unproven_update(Ledger& ledger, const State& state, const AllocRecord
 
 bool has_established_process(const Attempt& attempt, int64_t now) {
     const auto* main = last_main(attempt);
-    return main && main->running && !main->told_to_stop && main->started_at < now - kReportDelayMaxNs;
+    return main && main->running && !main->told_to_stop && !attempt.met_shutdown &&
+           main->started_at < now - kReportDelayMaxNs;
 }
 
 // Checks that of two duplicates, the one with a process is not stopped for one that has long had none.
