@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "model/field_sizes.h"
 #include "model/gangs.h"
+#include "model/job_compare.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "model/template_restart.h"
@@ -49,6 +50,17 @@ void record_update_intent(const State& state, const std::set<std::string>& writt
             update.set_template_deadline(model::template_deadline(group));
         update.set_replaces_all(has(state, Feature::ReplaceAll) && job.type() == model::kJobTypeService &&
                                 group.count() > 1 && update.max_parallel() >= group.count());
+    }
+}
+
+// An unchanged file must create no version, even if the stored job is older than `replaces_all`.
+void keep_update_intent(const Job& stored, Job& job) {
+    for (auto& group : *job.mutable_task_groups()) {
+        const auto* before = model::find_group(stored, group.name());
+        if (before && group.update().replaces_all() && before->count() == group.count() &&
+            before->update().max_parallel() == group.update().max_parallel() &&
+            model::group_update(stored, job, group.name()) == model::GroupUpdate::InPlace)
+            group.mutable_update()->set_replaces_all(before->update().replaces_all());
     }
 }
 
@@ -231,6 +243,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
             job.node_pool());
     const auto existing = state.job(job.namespace_(), job.id());
     if (existing) keep_nomad_defaults(*replica.options.config, *existing, job);
+    if (existing) keep_update_intent(*existing, job);
     if (existing) std::ranges::move(run_notes(state, *existing, job), std::back_inserter(notes));
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     return existing ? may_follow(*existing, job) : Status();
