@@ -127,6 +127,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
     if (closing_) return;
     list_ = list;
     stop_kept();
+    if (!on_hold_) gate_.mark_unlisted(list);
     const auto update =
         std::exchange(accepts_lower_indexes_, false) ? &AllocRunner::force_update : &AllocRunner::update;
     std::erase_if(ignored_, [&list](const auto& entry) { return !list.contains(entry.first); });

@@ -344,7 +344,7 @@ void AllocRunner::perform(const alloc_action::Settled&) {
 void AllocRunner::update(std::shared_ptr<const model::Allocation> alloc) {
     const bool is_newer =
         alloc->alloc_modify_index() > alloc_->alloc_modify_index() || alloc_->alloc_modify_index() == 0;
-    if (is_newer || (has_final_report(*alloc) && !terminal())) force_update(std::move(alloc));
+    if (is_newer || (has_reported_end(*alloc) && !terminal())) force_update(std::move(alloc));
 }
 
 void AllocRunner::force_update(std::shared_ptr<const model::Allocation> alloc) {

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "agent/task/task_spec.h"
 #include "model/endings.h"
 #include "model/gang_lifecycle.h"
 #include "model/interruption.h"
@@ -65,6 +66,12 @@ bool has_final_report(const model::Allocation& alloc) {
         alloc.client_status() == model::kAllocClientLost || alloc.desired_transition().force_stop();
     return model::client_terminal(alloc) && !given_up && !alloc.task_states().empty() &&
            std::ranges::all_of(alloc.task_states(), is_dead);
+}
+
+bool has_reported_end(const model::Allocation& alloc) {
+    return has_final_report(alloc) || std::ranges::any_of(alloc.task_states(), [](const auto& task) {
+               return reported_end(task.second).has_value();
+           });
 }
 
 void keep_final_report(const model::Allocation& alloc, model::Allocation& report) {

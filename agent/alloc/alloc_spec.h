@@ -8,6 +8,8 @@ namespace drover::agent {
 bool is_urgent_stop(const model::Allocation& alloc);
 // Returns true if the servers' copy of the allocation has this node's report that all its tasks have ended.
 bool has_final_report(const model::Allocation& alloc);
+// Returns true if it has that report, or the end of one task, which a broken disk may not have stored.
+bool has_reported_end(const model::Allocation& alloc);
 // Makes `report` repeat that report, if there is one, since the node may have lost its own record of the end.
 void keep_final_report(const model::Allocation& alloc, model::Allocation& report);
 // Returns the ID of an allocation whose end the servers must confirm before this one starts, or an empty

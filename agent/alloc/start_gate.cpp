@@ -82,6 +82,7 @@ StartGate::Entry& StartGate::insert(const model::Allocation& alloc) {
     remove(alloc.id());
     return entries_[alloc.id()] = {
                .claims = exclusive_claims(alloc),
+               .name = fmt::format("{}/{}/{}", alloc.namespace_(), alloc.job_id(), alloc.name()),
                .gang = group && !group->gang().empty()
                            ? fmt::format("{}/{}/{}", alloc.namespace_(), alloc.job_id(), group->gang())
                            : "",
@@ -100,10 +101,12 @@ std::string StartGate::add(const model::Allocation& alloc, const Ids& dropped) {
     };
     for (const auto& id : dropped) await(id, "Waiting for allocations that the restore stops");
     auto replaced = replaced_allocations(alloc);
-    if (model::recovers_together(alloc.job(),
-                                 alloc.task_group()))  // it may get the memory of any earlier member
-        for (const auto& [id, other] : entries_)
-            if (other.stopping && other.gang == entry.gang) replaced.push_back(id);
+    // The servers cannot name a predecessor that they have collected. A member of a gang may get the memory
+    // of any earlier member.
+    const bool recovers_together = model::recovers_together(alloc.job(), alloc.task_group());
+    for (const auto& [id, other] : entries_)
+        if (other.stopping && (other.name == entry.name || (recovers_together && other.gang == entry.gang)))
+            replaced.push_back(id);
     for (const auto& id : replaced)
         await(id, fmt::format("Waiting for allocation {:.8}, which this one replaces, to end", id));
     for (const auto& id : alloc.preempted_allocations())
@@ -126,6 +129,10 @@ void StartGate::mark_stopping(const std::string& id, bool urgent) {
     if (found == entries_.end()) return;
     found->second.stopping = true;
     found->second.urgent |= urgent;
+}
+
+void StartGate::mark_unlisted(const std::map<std::string, uint64_t>& list) {
+    for (auto& [id, entry] : entries_) entry.stopping |= !list.contains(id);
 }
 
 bool StartGate::skip_wait(const std::string& id) {

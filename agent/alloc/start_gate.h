@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides when a node's new allocations may start. One waits for the local allocations that it replaces or
-// preempts, whose CPU and memory it gets. Whatever the servers assume, it also waits until its ports,
-// devices, cores and single-writer volumes are free. A waiting allocation holds nothing. Pure.
+// preempts, whose CPU and memory it gets. Whatever the servers assume, it also waits for stopping copies of
+// its index, and until its ports, devices, cores and single-writer volumes are free. A waiting allocation
+// holds nothing. Pure.
 #pragma once
 #include <map>
 #include <set>
@@ -29,6 +30,8 @@ class StartGate {
     // Adds an allocation whose tasks may already run.
     void add_started(const model::Allocation& alloc);
     void mark_stopping(const std::string& id, bool urgent);
+    // Marks the allocations that are missing from the servers' list as stopping.
+    void mark_unlisted(const std::map<std::string, uint64_t>& list);
     // Lets a waiting allocation start, so that it can be destroyed. Returns false if it was not waiting.
     bool skip_wait(const std::string& id);
     // Removes an allocation whose tasks have all ended.
@@ -40,7 +43,7 @@ class StartGate {
     using Claims = std::map<std::string, int64_t>;  // parts of each resource
     struct Entry {
         Claims claims;
-        std::string gang;  // unique among all jobs
+        std::string name, gang;  // unique among all jobs
         Ids awaited = {};
         bool stopping = false;
         bool urgent = false;

@@ -139,7 +139,7 @@ model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason) {
 }
 
 model::TaskEvent interrupted(int64_t now_ns, bool requeue) {
-    return make(now_ns, "Interrupted",
+    return make(now_ns, model::kEventInterrupted,
                 requeue ? "The node is shutting down; the task starts again when the node returns"
                         : "The node is shutting down");
 }

@@ -364,7 +364,19 @@ void TaskMachine::on(const task_event::Destroyed&) {
     decide();
 }
 
+// A broken disk stores neither an exit nor a shutdown, so after the reboot both look like a power loss.
+void TaskMachine::adopt_reported_end() {
+    const auto& end = spec_.reported_end;
+    if (!end || end->started_at_ns != record_.state().started_at() || record_.start_failed()) return;
+    if (end->kind == ReportedEnd::Shutdown) return request(StopRequest::Shutdown);
+    record_.clear_exit();
+    record_.clear_last_error();
+    record_.mutable_state()->set_end_cause(model::END_SUCCEEDED);
+}
+
 void TaskMachine::decide() {
+    const bool ended_unseen = !record_.last_error().empty() && stop_.kind() == StopRequest::None;
+    if (ended_unseen) adopt_reported_end();
     const bool lost = !record_.last_error().empty();
     // The instance did not end by itself, and a stopping allocation starts no other. It counts as killed, so
     // that the restart policy does not fail the task.

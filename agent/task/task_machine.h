@@ -49,6 +49,13 @@
 
 namespace drover::agent {
 
+// How an instance of a task has ended, according to the servers' copy of this node's report.
+struct ReportedEnd {
+    enum Kind : uint8_t { Succeeded, Shutdown };
+    Kind kind = Succeeded;
+    int64_t started_at_ns = 0;  // identifies the instance
+};
+
 // What the machine needs of the job; made by task_spec.cpp, replaced when the allocation is updated in place.
 struct TaskSpec {
     std::string alloc_id;
@@ -67,6 +74,7 @@ struct TaskSpec {
     // How long a shutdown waits between its report and the signal. The servers must learn of it before the
     // gang's other members fail for lack of this one.
     int64_t shutdown_notice_ns = 0;
+    std::optional<ReportedEnd> reported_end = {};
 };
 
 // The entry of TaskRecord.hooks that identifies the last stop warning which the task was sent.
@@ -358,6 +366,7 @@ class TaskMachine {
     void stop_start();
     void end_instance();  // EXITED: report, store, destroy
     void decide();        // what follows EXITED
+    void adopt_reported_end();
     void restart_on_request(StopRequest::Kind requested);
     void apply_restart_policy(bool success);
     void die();

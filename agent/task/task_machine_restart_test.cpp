@@ -160,6 +160,31 @@ TEST(TaskMachine, WhatADriverTellsOfTheTimeBeforeARebootWaitsForAServerToo) {
     EXPECT_EQ(life.step(ServerContact{}), "persist DELAY, timer 15s, report");
 }
 
+// Reboots without having stored the end that the servers have.
+void reboot_with(Life& life, const ReportedEnd& end) {
+    life.reboot();
+    life.step(RecoverFailed{"no such task"});
+    life.step(Destroyed{});
+    TaskSpec spec = life.machine->spec();
+    spec.reported_end = end;
+    life.machine->set_spec(spec);
+}
+
+TEST(TaskMachine, ASuccessThatOnlyTheServersKnowIsNotRepeated) {
+    Life life(false);
+    life.run();
+    reboot_with(life, {ReportedEnd::Succeeded, life.record().state().started_at()});
+    EXPECT_EQ(life.step(ServerContact{}), "persist DEAD, report");
+    EXPECT_EQ(life.record().state().end_cause(), model::END_SUCCEEDED);
+}
+
+TEST(TaskMachine, AReportedEndOfAnotherInstanceIsIgnored) {
+    Life life(false);
+    life.run();
+    reboot_with(life, {ReportedEnd::Succeeded, life.record().state().started_at() - 1});
+    EXPECT_EQ(life.step(ServerContact{}), "persist DELAY, timer 15s, report");
+}
+
 TEST(TaskMachine, ADelayThatARebootCutOffGoesOnWhenAServerIsHeard) {
     Life life;
     life.run();

@@ -37,6 +37,16 @@ RestartRules rules(const std::string& job_type, const model::TaskGroup& group, c
 
 }  // namespace
 
+std::optional<ReportedEnd> reported_end(const model::TaskState& state) {
+    if (state.end_cause() == model::END_SUCCEEDED)
+        return ReportedEnd{ReportedEnd::Succeeded, state.started_at()};
+    const auto is_shutdown = [&](const model::TaskEvent& event) {
+        return event.type() == model::kEventInterrupted && event.time() >= state.started_at();
+    };
+    if (std::ranges::none_of(state.events(), is_shutdown)) return std::nullopt;
+    return ReportedEnd{ReportedEnd::Shutdown, state.started_at()};
+}
+
 TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& group,
                         const model::Task& task, int64_t kill_timeout_ns_max) {
     TaskSpec spec;
@@ -57,6 +67,8 @@ TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& 
     if (!spec.requeue && model::resumes_as_gang(alloc.job(), group)) spec.shutdown_notice_ns = kSecond;
     spec.stops_when_cut_off =
         group.disconnect().stop_on_client_after() > 0 && task.lifecycle().hook() != model::kLifecyclePoststop;
+    if (const auto state = alloc.task_states().find(task.name()); state != alloc.task_states().end())
+        spec.reported_end = reported_end(state->second);
     return spec;
 }
 

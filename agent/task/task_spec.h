@@ -5,6 +5,8 @@
 
 namespace drover::agent {
 
+std::optional<ReportedEnd> reported_end(const model::TaskState& state);
+
 // `kill_timeout_ns_max` is the client's cap on kill_timeout.
 TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& group,
                         const model::Task& task, int64_t kill_timeout_ns_max);

@@ -9,6 +9,8 @@
 
 namespace drover::model {
 
+// The type of the event with which a node's shutdown stops a task.
+inline constexpr std::string_view kEventInterrupted = "Interrupted";
 // The key in a task event's details that marks an interruption. Its value is "true".
 inline constexpr std::string_view kInterruptedDetail = "interrupted";
 // Likewise for an orderly shutdown of the node that ends the allocation. It is set before the task is

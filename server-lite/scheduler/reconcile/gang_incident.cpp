@@ -29,7 +29,7 @@ int64_t shutdown_time(const model::Allocation& alloc) {
     int64_t last = 0;
     for (const auto& [name, task] : alloc.task_states())
         for (const auto& event : task.events())
-            if (event.type() == "Interrupted") last = std::max(last, event.time());
+            if (event.type() == model::kEventInterrupted) last = std::max(last, event.time());
     return last;
 }
 

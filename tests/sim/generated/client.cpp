@@ -432,6 +432,7 @@ void Client::apply(const AllocList& list, std::vector<model::Allocation> allocs)
     for (const auto& id : kept_)
         if (const auto& attempt = runners.at(id)->attempt; !attempt.stop_known)
             allocs.emplace_back(*attempt.alloc).set_desired_status(std::string(model::kAllocDesiredStop));
+    memory_.gate.mark_unlisted(list);
     std::ranges::stable_sort(allocs, {}, &model::Allocation::create_index);
     for (auto& one : allocs) {
         const auto alloc = std::make_shared<const model::Allocation>(std::move(one));
@@ -445,7 +446,7 @@ void Client::apply(const AllocList& list, std::vector<model::Allocation> allocs)
         auto& runner = *runners.at(alloc->id());
         const bool is_unchanged = !memory_.contacted && !kept_.contains(alloc->id()) &&
                                   alloc->alloc_modify_index() == runner.attempt.alloc->alloc_modify_index();
-        if (!is_unchanged || agent::has_final_report(*alloc)) runner.update(alloc);
+        if (!is_unchanged || agent::has_reported_end(*alloc)) runner.update(alloc);
     }
     for (const auto& [id, runner] : runners) {
         if (list.contains(id) || kept_.contains(id)) continue;

@@ -38,6 +38,12 @@ class FaultyNode : public PlayedScenario {
     }
 };
 
+TEST_F(FaultyNode, ARunWithoutRetriesSurvivesTheRebootThatRepairsADisk) {
+    play("cluster\nrun job=a runs=90\nwait s=10\nbreak-disk node=0\nwait s=5");
+    play("shut-down node=0\nwait s=3\nboot node=0\nwait s=100");
+    EXPECT_EQ(count("succeeded"), 1);
+}
+
 TEST_F(FaultyNode, ASweepWithOneRetryLosesNoTrial) {
     play("cluster nodes=2\nbreak-node node=1");
     occupy_first_node(60);
