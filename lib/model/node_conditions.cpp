@@ -141,6 +141,11 @@ NodeConditions list_conditions(const NodeOrStub& node) {
             out.push_back({ConditionKind::DriverUnhealthy, name, driver.health_description()});
     add_device_conditions(node.node_resources(), out);
     std::ranges::sort(out, {}, [](const NodeCondition& one) { return std::tie(one.kind, one.subject); });
+    // A node has one bridge, whose trial and repair can both fail.
+    const auto repeats = std::ranges::unique(out, [](const NodeCondition& one, const NodeCondition& next) {
+        return one.kind == ConditionKind::BridgeFailing && next.kind == one.kind;
+    });
+    out.erase(repeats.begin(), repeats.end());
     return out;
 }
 

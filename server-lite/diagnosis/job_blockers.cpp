@@ -153,10 +153,10 @@ JobBlocker queue_blocker(const model::Evaluation& eval, const model::Forecast& f
     for (const auto& [group, metric] : eval.failed_tg_allocs()) {
         if (forecast.outcome() != model::Forecast::UNKNOWN) break;
         if (metric.dimension_exhausted().contains(std::string(kVolumeFault)))
-            return as("capacity", "waiting for a host volume that is unavailable");
+            return as("nodes", "waiting for a host volume that is unavailable; see drover health");
         for (const auto& [label, nodes] : metric.dimension_exhausted())
             if (const auto* rule = model::rule_with_label(label))
-                return as("capacity",
+                return as("nodes",
                           fmt::format("waiting for a node that {}; see drover health", rule->clause));
     }
     if (forecast.outcome() == model::Forecast::FITS && !forecast.description().empty())

@@ -3,6 +3,7 @@
 
 #include "base/strings.h"
 #include "model/endings.h"
+#include "model/interruption.h"
 #include "model/status.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/serving/serving.h"
@@ -89,6 +90,8 @@ AllocFailure diagnose_alloc(const AllocRecord& record) {
         if (!task.failed() && !crashed)
             found.description += fmt::format("; restart {} is pending", task.restarts());
     }
+    if (!found.task.empty() && model::ended_by_interruption(alloc) && model::is_shut_down(alloc))
+        found.description += " when its node shut down";
     found.description = summary_line(found.description);
     return found;
 }

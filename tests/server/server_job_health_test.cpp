@@ -135,6 +135,22 @@ TEST(JobDiagnosis, ExitCodeZeroIsNotGivenAsTheCause) {
               R"(Task "t" exited with code 0, but is expected to keep running)");
 }
 
+TEST(JobDiagnosis, NamesAShutdownThatEndedTheTask) {
+    model::Allocation alloc;
+    alloc.set_client_status("failed");
+    alloc.set_end_cause(model::END_INTERRUPTED);
+    auto& task = (*alloc.mutable_task_states())["t"];
+    task.set_failed(true);
+    auto& exit = *task.add_events();
+    exit.set_type("Terminated");
+    exit.set_signal(9);
+    auto& decision = *task.add_events();
+    decision.set_type("Not Restarting");
+    (*decision.mutable_details())["node_shutdown"] = "true";
+    EXPECT_EQ(diagnose_alloc(AllocRecord(packed_alloc(alloc), nullptr, false)).description,
+              R"(Task "t" was killed by signal 9 when its node shut down)");
+}
+
 TEST_F(JobHealthTest, OnlyTheCurrentAllocationsCount) {
     const auto job = without_rescheduling(service_job("web", 1));
     const auto first = submit(job);

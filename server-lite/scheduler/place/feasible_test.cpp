@@ -180,6 +180,13 @@ TEST(GroupFeasibility, AnImageNeedsEnoughGpusThatCdiCovers) {
     EXPECT_EQ(reason("exec", 2), "");
 }
 
+TEST(NodeConditions, ListAFailingBridgeOnce) {
+    model::Node worker;
+    for (const char* step : {"trial", "repair"})
+        model::add_condition(worker, {model::ConditionKind::BridgeFailing, step, "no iptables"});
+    EXPECT_EQ(model::conditions_of(worker).size(), 1u);
+}
+
 TEST(DescribeOutage, NamesAConditionThatConcernsTheJob) {
     model::Node worker;
     worker.set_name("w");

@@ -2,11 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """A worker finds its own faults, takes no work that needs what is broken, and follows its machine."""
 import contextlib
+import hashlib
 import os
 import signal
 import subprocess
 import tempfile
 import unittest
+import uuid
 from pathlib import Path
 
 from disks_test import Disk
@@ -75,6 +77,36 @@ class NodeConditions(unittest.TestCase):
             self.assertNotIn("state-unwritable", problems(server))
             self.assertEqual((starts.read_text(), statuses(server, "first")), ("\n", ["complete"]))
             self.assertNotIn("Killed", event_types(server.allocs("first")[0]["TaskStates"]["t"]))
+
+    def test_the_reboot_that_repairs_a_disk_costs_no_job(self) -> None:
+        with contextlib.ExitStack() as stack:
+            server = stack.push(Server("a")).start(ready=False)
+            worker = stack.push(Agent(server=False, servers=[server.rpc_address]))
+            disk = Disk(worker, 1024)
+            worker.start()
+            ends, starts, boot_id = (Path(worker.dir, name) for name in ("ends", "starts", "boot_id"))
+            short = task(command="/bin/sh", args=["-c", f"echo >>{starts}; until [ -e {ends} ]; do sleep 0.1; done"])
+            server.run_job(job("run", [task(), short | {"Name": "short"}], "batch", **NO_RETRY | {"Requeue": True}))
+
+            def states() -> list[str]:
+                return [state["State"] for alloc in server.allocs("run")
+                        for _, state in sorted((alloc["TaskStates"] or {}).items())]
+            wait_for("both tasks", lambda: states() == ["running", "running"])
+            os.sync()
+            disk.fail()
+            ends.touch()
+            wait_for("the end of one task", lambda: states() == ["dead", "running"])
+            worker.process.send_signal(signal.SIGPWR)
+            wait_for("the shutdown", lambda: worker.process.poll() is not None)
+            wait_for("an unused disk", lambda: subprocess.call(["umount", "-R", disk.place]) == 0)
+            disk.mount()
+            database, = Path(worker.data_dir).rglob("state.db")
+            Path("/run/drover-state", hashlib.sha256(bytes(database)).hexdigest()).unlink()  # as a reboot does
+            boot_id.write_text(f"{uuid.uuid4()}\n")
+            worker.start(env={"DROVER_BOOT_ID_FILE": str(boot_id)})
+            worker.wait_processes(r"sleep 3600", 1)
+            wait_for("the interrupted task", lambda: states() == ["dead", "running"])
+            self.assertEqual((starts.read_text(), statuses(server, "run")), ("\n", ["running"]))
 
     def test_a_runtime_that_disappears_costs_no_job(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
