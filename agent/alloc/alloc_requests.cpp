@@ -23,7 +23,10 @@ Status AllocRunner::restart(const std::string& task, bool all_tasks) {
         return make_error(Code::NotFound, "Could not find task {:?} in allocation", task);
     }
     if (machine_.phase() != Phase::Live || all_dead(views()))
-        return make_error(Code::FailedPrecondition, "restart of an alloc that should not run");
+        return make_error(Code::FailedPrecondition,
+                          "restart of an alloc that should not run: it is not running; to replace it, run: "
+                          "drover alloc stop {:.8}",
+                          id_);
     if (!task.empty()) {
         const auto phase = tasks_.at(task)->machine().record().phase();
         if (phase != client::RUNNING && phase != client::DELAY)

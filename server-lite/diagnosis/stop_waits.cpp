@@ -8,6 +8,7 @@
 #include "server-lite/serving/canaries.h"
 #include "server-lite/serving/drains.h"
 #include "server-lite/serving/serving.h"
+#include "server-lite/serving/surge.h"
 #include "server-lite/state/packed_tasks.h"
 
 namespace drover::server {
@@ -93,7 +94,8 @@ std::optional<JobBlocker> held_template_change(const State& state, const model::
         "template-held",
         fmt::format("Allocations of group {:?} keep the old data of a template because {}. They restart at "
                     "{} (template_deadline). "
-                    "To restart one now, run: drover alloc restart {:.8}",
+                    "If the new data is wrong, correct it. Otherwise, to restart one now, run: drover alloc "
+                    "restart {:.8}",
                     group.name(), describe(*refusal), deadline_text(since, length), (*held)->brief.id),
         since, refusal->awaited.record->alloc->id());
 }
@@ -113,8 +115,21 @@ std::optional<JobBlocker> held_drain(const State& state, const model::Job& job, 
     if (!draining) return {};
     const auto node = state.node(draining->brief.node_id);
     const auto& drain = node->drain_strategy();
-    const int64_t since = std::max(last_placed, drain.started_at());
+    // A replacement that keeps failing is placed again and again, which is no progress.
+    const bool is_retried = has_surged(*draining->alloc) && latest_replacement(state, draining)->brief.id !=
+                                                                draining->alloc->next_allocation();
+    const int64_t since = std::max(is_retried ? 0 : last_placed, drain.started_at());
     if (!time.has_reached(since + kWaitReportedAfterNs)) return {};
+    const auto deadline = drain.deadline() > 0
+                              ? "It is stopped at " + deadline_text(drain.force_deadline(), 0)
+                              : "The drain has no deadline";
+    if (has_surged(*draining->alloc))
+        return make_wait(
+            "drain-waiting",
+            fmt::format("Group {:?} keeps serving on draining node {:?} because its replacement is "
+                        "not healthy. {}. For the cause, run: drover alloc status {:.8}",
+                        group.name(), node->name(), deadline, latest_replacement(state, draining)->brief.id),
+            since, draining->alloc->id());
     const auto refusal = StopBudget(state, job, group, {StopOperation::Drain, time.now()}).check(*draining);
     return make_wait(
         "drain-waiting",
@@ -123,9 +138,7 @@ std::optional<JobBlocker> held_drain(const State& state, const model::Job& job, 
                     group.name(), node->name(),
                     refusal ? describe(*refusal)
                             : "it fits on no other node, and so waits for the node's other allocations",
-                    drain.deadline() > 0 ? "It is stopped at " + deadline_text(drain.force_deadline(), 0)
-                                         : "The drain has no deadline",
-                    node->id()),
+                    deadline, node->id()),
         since, draining->alloc->id());
 }
 

@@ -15,6 +15,7 @@
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/serving/canaries.h"
 #include "server-lite/serving/capacity_wait.h"
+#include "server-lite/serving/service_replicas.h"
 #include "server-lite/serving/serving.h"
 #include "server-lite/state/restore.h"
 
@@ -133,6 +134,12 @@ int64_t deadline(const Term& term, int64_t awake, const model::Deployment& deplo
     if (due - length < awake)
         return std::max(awake + std::max(failover, length), since + std::min(failover, length));
     return std::max(due, since + std::min(failover, length));
+}
+
+// Returns the stable version with the counts that were set by scaling during the failed update.
+model::Job rollback_of(const State& state, const model::Job& failed, const model::Job& stable) {
+    const bool only_scales = !model::spec_changed(without_counts(stable), without_counts(failed));
+    return only_scales ? stable : with_later_scaling(state, stable);
 }
 
 }  // namespace
@@ -300,7 +307,7 @@ cmd::DeploymentUpdate failure_of(const Replica& replica, const State& state,
                                        allowed.error().message());
         } else {
             description += fmt::format(" - rolling back to job version {}", stable->version());
-            *update.mutable_revert()->mutable_job() = *stable;
+            *update.mutable_revert()->mutable_job() = rollback_of(state, *job, *stable);
             if (const auto submission = state.submission(job->namespace_(), job->id(), stable->version()))
                 *update.mutable_revert()->mutable_submission() = *submission;
             update.mutable_revert()->set_versions_kept(

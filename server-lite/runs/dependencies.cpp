@@ -151,17 +151,20 @@ std::string dependency_hold(const State& state, const model::Job& job) {
 
 JobPtr version_to_run(const State& state, const JobPtr& job) {
     const auto kept = version_kept_running(state, *job);
-    const auto history = kept ? state.scaling.get(Jobs::key(*job)) : nullptr;
-    if (!history) return kept ? kept : job;
-    auto scaled = std::make_shared<model::Job>(*kept);
-    for (auto& group : *scaled->mutable_task_groups()) {
-        if (!history->groups().contains(group.name())) continue;
+    if (!kept || !state.scaling.get(Jobs::key(*job))) return kept ? kept : job;
+    return std::make_shared<model::Job>(with_later_scaling(state, *kept));
+}
+
+model::Job with_later_scaling(const State& state, model::Job version) {
+    const auto history = state.scaling.get(Jobs::key(version));
+    for (auto& group : *version.mutable_task_groups()) {
+        if (!history || !history->groups().contains(group.name())) continue;
         const auto& events = history->groups().at(group.name()).events();
         const auto latest = std::ranges::find_if(events, &model::ScalingEvent::has_count);
-        if (latest != events.end() && latest->create_index() > kept->job_modify_index())
+        if (latest != events.end() && latest->create_index() > version.job_modify_index())
             group.set_count(latest->count());
     }
-    return scaled;
+    return version;
 }
 
 std::string deferred_update(const State& state, const model::Job& job) {

@@ -11,6 +11,8 @@ std::string dependency_hold(const State& state, const model::Job& job);
 // Returns the job itself or, while a service's update waits for its dependencies, the version that was
 // deployed before. That one has the counts to which the job has been scaled since.
 JobPtr version_to_run(const State& state, const JobPtr& job);
+// Returns an earlier version of a job with the counts to which the job has been scaled since.
+model::Job with_later_scaling(const State& state, model::Job version);
 // Returns that earlier version as it is stored, or null.
 JobPtr version_kept_running(const State& state, const model::Job& job);
 // Describes such an update, or returns an empty string.

@@ -19,6 +19,7 @@
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
 #include "server-lite/serving/drains.h"
+#include "server-lite/serving/service_replicas.h"
 #include "server-lite/serving/surge.h"
 
 namespace drover::server::detail {
@@ -54,6 +55,10 @@ class Placements {
         : work_(work), plan_(work.out.plan), steer_(steer), avoidance_(avoidance) {}
 
     void run(std::vector<PlaceWish> wishes) {
+        // A replica that a drain has left without a node must not take that of one which is being replaced.
+        std::ranges::stable_partition(wishes, [this](const PlaceWish& wish) {
+            return !wish.previous || !is_stranded(work_.state, *wish.previous);
+        });
         // What keeps the job as it is goes first, then what makes room for itself, before others take the
         // room.
         const auto newest = std::stable_partition(
@@ -142,6 +147,21 @@ class Placements {
             plan_stop(work_, *old, model::STOP_MIGRATING);
     }
 
+    // Returns the nodes that a drained replica without a node leaves to the failed replicas there. Otherwise
+    // one of those would be missing instead, and deployments would wait for it.
+    std::set<std::string> kept_for_failed_replicas(const PlaceWish& wish) const {
+        std::set<std::string> nodes;
+        if (work_.job->type() != model::kJobTypeService || !wish.previous || !wish.group->gang().empty() ||
+            !is_stranded(work_.state, *wish.previous))
+            return nodes;
+        for (const auto& record : replicas_at_risk(work_.state, Jobs::key(*work_.job)))
+            if (is_failed_replica(*record) && record->alloc.task_group() == wish.group->name() &&
+                reschedule_time(*record->alloc, *wish.group, work_.now) &&
+                !std::ranges::contains(plan_.stops(), record->brief.id, &cmd::AllocStop::alloc_id))
+                nodes.emplace(record->brief.node_id);
+        return nodes;
+    }
+
     // False: there was no room.
     bool place(const PlaceWish& wish, const GroupCounts& rest_of_gang = {}) {
         if (work_.prefetch->holds(wish)) return true;
@@ -164,7 +184,8 @@ class Placements {
             request.preferred_node = std::move(node);
         request.rest_of_gang = rest_of_gang;
         model::AllocationMetric metric;
-        auto option = placers_.select(wish, std::move(request), metric, steer_);
+        auto option =
+            placers_.select(wish, std::move(request), metric, steer_, kept_for_failed_replicas(wish));
         if (work_.prefetch->displaces(wish, option ? &*option : nullptr)) return true;
         if (option && exceeds_turn(wish, rest_of_gang, *option)) {
             postponed_.insert(group.name());

@@ -329,16 +329,18 @@ bool is_retried(const Work& work, const AllocPtr& previous) {
            work.job->job_modify_index() <= previous->brief.create_index;
 }
 
-// Returns when the failed allocation is replaced, unless that is now. Only evaluations that a failure can
-// cause must wait, or a broken job would crash in a loop.
+// Returns when the failed allocation is replaced, unless that is now. A command or a change of its own
+// node ends the wait. Evaluations that a failure can cause must not, or a broken job would crash in a loop.
 std::optional<int64_t> delayed_retry(const Work& work, const AllocPtr& previous) {
     const auto& trigger = work.eval.triggered_by();
     const bool follows_failure = trigger == model::kTriggerRetryFailedAlloc ||
                                  trigger == kTriggerRescheduleDelay ||
                                  trigger == model::kTriggerQueuedAllocs || trigger == model::kTriggerMaxPlans;
-    if (!follows_failure || !is_retried(work, previous) ||
-        previous->alloc->followup_eval_id() == work.eval.id())
+    if (!is_retried(work, previous) || previous->alloc->followup_eval_id() == work.eval.id())
         return std::nullopt;
+    const bool is_for_other_node =
+        !work.eval.node_id().empty() && work.eval.node_id() != previous->brief.node_id;
+    if (!follows_failure && !is_for_other_node) return std::nullopt;
     const auto at = reschedule_time(*previous->alloc, retry_rules(), work.now);
     return at > work.now + kRescheduleWindow ? at : std::nullopt;
 }

@@ -27,12 +27,15 @@ Placer& VersionPlacers::placer_of(const JobPtr& earlier) {
 }
 
 std::optional<PlaceOption> VersionPlacers::select(const PlaceWish& wish, PlaceRequest request,
-                                                  model::AllocationMetric& metric, const Steer& steer) {
+                                                  model::AllocationMetric& metric, const Steer& steer,
+                                                  const std::set<std::string>& avoided_nodes) {
     Placer& placer = placer_of(wish.earlier);
     if (wish.earlier && wish.stop) placer.stopped(*wish.stop->alloc);
     request.replaces = wish.previous.get();
     if (steer) steer(placer, request);
+    for (const auto& node_id : avoided_nodes) placer.set_avoided(node_id, true);
     auto option = placer.select(request, metric);
+    for (const auto& node_id : avoided_nodes) placer.set_avoided(node_id, false);
     if (wish.earlier && wish.stop) placer.restored(*wish.stop->alloc);
     if (wish.earlier && !option) work_.earlier_version_blocked = true;
     return option;

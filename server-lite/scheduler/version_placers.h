@@ -15,7 +15,8 @@ class VersionPlacers {
     std::vector<NodePtr> nodes(const JobPtr& earlier) { return placer_of(earlier).nodes(); }
     // Work::placer must already count `wish.stop` as stopped, and the plan must not have that stop yet.
     std::optional<PlaceOption> select(const PlaceWish& wish, PlaceRequest request,
-                                      model::AllocationMetric& metric, const Steer& steer = nullptr);
+                                      model::AllocationMetric& metric, const Steer& steer = nullptr,
+                                      const std::set<std::string>& avoided_nodes = {});
     // Records in the plan which version the new allocation runs.
     void record(const PlaceWish& wish, const std::string& alloc_id);
     bool runs_earlier_version(const std::string& alloc_id) const { return recorded_.contains(alloc_id); }

@@ -105,7 +105,8 @@ StopBudget::StopBudget(const State& state, const model::Job& job, const model::T
             began = std::min(began, node->drain_strategy().started_at());
     }
     for (const auto& replica : replicas) add(replica, group, deploys ? deployment->id() : "");
-    std::erase_if(unavailable_, [this](std::string_view id) { return was_down_alone(replicas_.at(id)); });
+    std::erase_if(unavailable_,
+                  [this](std::string_view id) { return failed_before_restart(replicas_.at(id)); });
     if (operation.kind == StopOperation::Update && group.gang().empty()) limit_unproven(job, group);
     if (operation.kind == StopOperation::Restart) limit_unproven_restart();
     const bool replaces_all =
@@ -149,15 +150,15 @@ void StopBudget::add(const ServiceReplica& replica, const model::TaskGroup& grou
 
 // Returns true if the replica had failed its checks while others served, even before its restart. Its failure
 // says nothing about the new data, and must not keep a rotated secret from the others.
-bool StopBudget::was_down_alone(const ServiceReplica& replica) const {
-    const auto has_not_changed = [&](const AllocRecord& record) {
+bool StopBudget::failed_before_restart(const ServiceReplica& replica) const {
+    const auto is_as_before_restart = [&](const AllocRecord& record) {
         return record.brief.serving && record.brief.create_time < replica.restarted_at &&
                serving_of(state_, record).since() < replica.restarted_at;
     };
-    return replica.restarted_at != 0 && has_not_changed(*replica.record) &&
+    return replica.restarted_at != 0 && is_as_before_restart(*replica.record) &&
            serving_of(state_, *replica.record).state() < model::Serving::PARTLY_UP &&
            std::ranges::any_of(
-               serving_, [&](std::string_view id) { return has_not_changed(*replicas_.at(id).record); });
+               serving_, [&](std::string_view id) { return is_as_before_restart(*replicas_.at(id).record); });
 }
 
 // Replicas that are not serving may recover by themselves, as after a restart of their database. Replacing

@@ -46,7 +46,7 @@ class StopBudget {
     void add(const ServiceReplica& replica, const model::TaskGroup& group, std::string_view deployment_id);
     void limit_unproven(const model::Job& job, const model::TaskGroup& group);
     void limit_unproven_restart();
-    bool was_down_alone(const ServiceReplica& replica) const;
+    bool failed_before_restart(const ServiceReplica& replica) const;
 
     const State& state_;
     StopOperation operation_;

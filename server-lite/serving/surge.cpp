@@ -30,7 +30,7 @@ bool has_surged(const model::Allocation& alloc) {
            !alloc.next_allocation().empty();
 }
 
-bool bridges_surge(const State& state, const AllocPtr& record) {
+bool serves_until_replaced(const State& state, const AllocPtr& record) {
     const auto next = latest_replacement(state, record);
     const bool is_wanted = !next->brief.server_terminal || model::lacks_successor(*next->alloc);
     return next != record && is_wanted && !next->brief.healthy.value_or(false) &&

@@ -14,7 +14,7 @@ bool awaits_surge(const model::Allocation& alloc);
 // Returns true for a live allocation whose replacement has been placed beside it.
 bool has_surged(const model::Allocation& alloc);
 // Returns true if such an allocation must keep serving, because its replacement has yet to become healthy.
-bool bridges_surge(const State& state, const AllocPtr& record);
+bool serves_until_replaced(const State& state, const AllocPtr& record);
 // Returns the allocation that keeps serving for this one or for one of its predecessors, or null.
 AllocPtr surged_predecessor(const State& state, const AllocRecord& record);
 

@@ -219,6 +219,7 @@ client {{
             leaves.start()
             left = stays.get(f"/v1/node/{node}")
             self.assertEqual((left["SchedulingEligibility"], left["DrainStrategy"]), ("ineligible", None))
+            self.assertIn("node-self-drained", stays.cli("health", ok=False).stdout)
 
     def test_a_drain_names_the_batch_work_that_it_waits_for(self) -> None:
         with Agent() as agent:

@@ -52,8 +52,11 @@ class JobRestart {
                 return fail(in_, "Job restart stopped. Allocations remaining: {}",
                             allocs->size() - first - size);
         }
+        failed += count_unhealthy_replacements();
         headline("Job restart finished");
-        if (failed > 0) return fail(in_, "\n{} of {} allocations were not restarted", failed, allocs->size());
+        if (failed > 0)
+            return fail(in_, "\n{} of {} allocations were not restarted", failed,
+                        allocs->size() + failed_.size());
         in_.io.line("\nJob restarted successfully!");
         return kExitOk;
     }
@@ -140,6 +143,19 @@ class JobRestart {
         return kExitOk;
     }
 
+    // Waits for the health of what has replaced the failed allocations, unless the servers are too old to
+    // tell.
+    size_t count_unhealthy_replacements() {
+        size_t unhealthy = 0;
+        for (const auto& alloc : failed_) {
+            if (in_.given("batch-size") || !pacer_.progress(alloc.id())) break;
+            const auto healthy = pacer_.wait_until_healthy(alloc.id());
+            if (!healthy) fail(in_, "Allocation {}: {}", id(alloc.id()), healthy.error());
+            unhealthy += healthy ? 0 : 1;
+        }
+        return unhealthy;
+    }
+
     // Returns true if an update, a drain or the loss of its node has stopped the allocation. Its replacement
     // has new processes anyway.
     bool is_superseded(const Stub& before) {
@@ -214,6 +230,7 @@ class JobRestart {
     Status wait_until_running(const Stub& before, bool moves) {
         std::string followed = before.id();
         const int64_t began = mono_now();
+        Status pending;
         for (uint64_t index = 0;;) {
             DROVER_TRY(const auto reply, retry_while_unavailable([&] {
                            return client_.get(
@@ -229,7 +246,10 @@ class JobRestart {
                 index = 0;
                 output(fmt::format("Allocation {} replaced by {}", id(before.id()), id(followed)));
             } else if (leaves) {
-                if (model::terminal(alloc)) DROVER_CHECK(check_replacement_pending());
+                // The evaluation may have ended since the allocation was read, so that is read once more.
+                DROVER_CHECK(pending);
+                if (model::terminal(alloc)) pending = check_replacement_pending();
+                if (!pending) index = 0;
             } else if (alloc.client_status() == model::kAllocClientComplete &&
                        !model::server_terminal(alloc)) {
                 return {};

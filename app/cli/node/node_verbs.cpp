@@ -35,7 +35,7 @@ class DrainMonitor {
             if (draining && !std::exchange(announced_, true))
                 line(fmt::format("Node {} drain strategy set", quoted(id_)));
             bool running = show(*allocs, draining);
-            if (draining) note_batch_work(*allocs, node.drain_strategy());
+            if (draining) note_waits(*allocs, node.drain_strategy());
             if (called_off_) return fail(in_, "The drain was cancelled before all allocations had migrated");
             if (!draining && !std::exchange(completed_, true))
                 line(fmt::format("Drain complete for node {}", id_));
@@ -86,18 +86,22 @@ class DrainMonitor {
         }
         return running;
     }
-    // Names each batch allocation that the drain waits for. Standard output keeps Nomad's lines.
-    void note_batch_work(const std::vector<model::Allocation>& allocs, const model::DrainStrategy& drain) {
+    // Names each allocation that the drain waits for. Standard output keeps Nomad's lines.
+    void note_waits(const std::vector<model::Allocation>& allocs, const model::DrainStrategy& drain) {
         if (drain.deadline() < 0) return;
         for (const auto& alloc : allocs) {
-            if (!model::runs_to_completion(alloc.job().type()) || model::terminal(alloc) ||
+            const bool is_batch = model::runs_to_completion(alloc.job().type());
+            if ((!is_batch && alloc.next_allocation().empty()) || model::terminal(alloc) ||
                 alloc.desired_transition().migrate() || std::exchange(seen_[alloc.id()].awaited, true))
                 continue;
             const auto limit = drain.deadline() == 0
                                    ? "; the drain has no deadline"
                                    : "; the drain stops it at " + format_time(drain.force_deadline());
-            in_.io.warn_line(fmt::format("Waiting for batch allocation {} ({:.8}) to finish{}", alloc.name(),
-                                         alloc.id(), limit));
+            in_.io.warn_line(
+                is_batch ? fmt::format("Waiting for batch allocation {} ({:.8}) to finish{}", alloc.name(),
+                                       alloc.id(), limit)
+                         : fmt::format("Allocation {} ({:.8}) serves until its replacement is healthy{}",
+                                       alloc.name(), alloc.id(), limit));
         }
     }
 

@@ -32,7 +32,8 @@ JobRegisterResponse scaled_at(const JobScaleRequest& request, const State& state
 
 // Scaling creates a job version, whose deployment takes over. That would skip what these deployments wait
 // for.
-Status check_scalable(const model::Deployment& active) {
+Status check_scalable(const State& state, const model::Deployment& active, const model::TaskGroup& group,
+                      int64_t count) {
     const auto refuse = [](std::string_view next_step) {
         return make_error(Code::FailedPrecondition, "job scaling blocked due to active deployment: {}",
                           next_step);
@@ -42,6 +43,10 @@ Status check_scalable(const model::Deployment& active) {
     const auto has_canaries = [](const auto& group) { return awaits_promotion(group.second); };
     if (std::ranges::any_of(active.task_groups(), has_canaries))
         return refuse("promote its canaries or fail it first");
+    // The update has begun with the lowest indexes, so those that serve would be stopped.
+    if (count > 0 && count < group.count() &&
+        Fallback(state, state.job(active.namespace_(), active.job_id())).is_unproven(group.name()))
+        return refuse("its version has not been healthy yet; to scale down, wait or fail it first");
     return {};
 }
 
@@ -52,7 +57,8 @@ Result<cmd::JobUpsert> with_count(const Replica& replica, const State& state, co
         return make_error(Code::InvalidArgument, "scaling action should not contain count if error is true");
     if (job.stop()) return make_error(Code::InvalidArgument, "job {:?} is stopped: run it first", job.id());
     const auto latest = state.latest_deployment(job.namespace_(), job.id());
-    if (latest && model::deployment_active(latest->status())) DROVER_CHECK(check_scalable(*latest));
+    if (latest && model::deployment_active(latest->status()))
+        DROVER_CHECK(check_scalable(state, *latest, *model::find_group(job, name), request.count()));
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = job;
     for (auto& group : *upsert.mutable_job()->mutable_task_groups()) {

@@ -62,6 +62,19 @@ JobPtr Fallback::good_version(const std::string& group) const {
     return found == good_->end() ? nullptr : found->second;
 }
 
+bool Fallback::is_unproven(const std::string& group) const {
+    const auto has_current_tasks = [&](const model::Job& version) {
+        return model::group_update(version, *job_, group) == model::GroupUpdate::InPlace;
+    };
+    const auto is_proof = [&](const AllocPtr& record) {
+        return record->brief.healthy.value_or(false) && record->alloc.task_group() == group &&
+               has_current_tasks(*record->job);
+    };
+    const auto good = good_version(group);
+    return good && !has_current_tasks(*good) &&
+           std::ranges::none_of(state_.job_allocs(job_->namespace_(), job_->id()), is_proof);
+}
+
 JobPtr Fallback::version_in_use() const {
     for (const auto& group : job_->task_groups())
         if (auto good = applies(group) ? good_version(group.name()) : nullptr) return good;

@@ -26,6 +26,9 @@ class Fallback {
     // Returns the newest earlier version of the group that is stable or needed no deployment. Failing that,
     // the newest one that has had a healthy allocation, or null.
     JobPtr good_version(const std::string& group) const;
+    // Returns true if the group has a good version with other tasks, and the current tasks have not been
+    // healthy.
+    bool is_unproven(const std::string& group) const;
     // Returns the earlier version that new allocations of some group run, or null.
     JobPtr version_in_use() const;
     // Returns the wish with an earlier version, if applies() and there is one.

@@ -91,7 +91,7 @@ class Reconciler {
             if (outvoted.contains(id)) continue;
             const auto& alloc = *record->alloc;
             if (has_surged(alloc)) {
-                if (!bridges_surge(in_.state, record))
+                if (!serves_until_replaced(in_.state, record))
                     stop(record, model::STOP_MIGRATING, is_gone(in_.state, alloc.node_id()));
                 continue;
             }
@@ -288,7 +288,7 @@ class Reconciler {
             fresh = group.max_concurrent();
         }
         for (int64_t i = 0; i < fresh; ++i)
-            out_.place.push_back(addition({names.next(), &group, nullptr, std::nullopt, false}, allocs));
+            out_.place.push_back(addition({names.next(), &group, nullptr, std::nullopt, false}));
         desired.set_place(desired.place() + static_cast<uint64_t>(fresh));
 
         if (tried == 0 && !destructive.empty())
@@ -322,17 +322,9 @@ class Reconciler {
     }
 
     // Scaling during an update adds replicas of the good version, until the new tasks have been healthy.
-    PlaceWish addition(PlaceWish wish, const AllocSet& allocs) const {
-        if (in_.eval.triggered_by() != model::kTriggerScaling || !rolls(*wish.group))
-            return fallback_.resolve(std::move(wish));
-        const auto has_these_tasks = [&](const model::Job& version) {
-            return model::group_update(version, *in_.job, wish.group->name()) == model::GroupUpdate::InPlace;
-        };
-        const auto is_proof = [&](const auto& one) {
-            return one.second->brief.healthy.value_or(false) && has_these_tasks(*one.second->job);
-        };
-        const auto good = fallback_.good_version(wish.group->name());
-        const bool is_unproven = good && !has_these_tasks(*good) && std::ranges::none_of(allocs, is_proof);
+    PlaceWish addition(PlaceWish wish) const {
+        const bool is_unproven = in_.eval.triggered_by() == model::kTriggerScaling && rolls(*wish.group) &&
+                                 fallback_.is_unproven(wish.group->name());
         return is_unproven ? fallback_.downgrade(std::move(wish)) : fallback_.resolve(std::move(wish));
     }
 

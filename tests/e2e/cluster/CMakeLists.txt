@@ -32,4 +32,6 @@ drover_python_test(NAME cluster_waits SLOW LABEL e2e SCRIPT waits_test.py TIMEOU
 drover_python_test(NAME cluster_faults_long LABEL long SCRIPT faults_test.py ARGS --seed 2 --rounds 5 TIMEOUT 3600
   PROCESSORS 2)
 drover_python_test(NAME cluster_plugin_install LABEL e2e SCRIPT plugin_install_test.py TIMEOUT 600)
-drover_python_test(NAME production_guide LABEL long SCRIPT production_guide_test.py TIMEOUT 1800)
+drover_python_test(NAME production_guide LABEL long SCRIPT production_guide_test.py ARGS ProductionGuide TIMEOUT 1800)
+drover_python_test(NAME production_variants LABEL long SCRIPT production_guide_test.py TIMEOUT 3600
+  ARGS WithConsul OnlyMaxParallel SingleReplica NodeInMaintenance)

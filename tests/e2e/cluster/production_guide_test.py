@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Follows docs/start/production-services.md with the real PostgreSQL and Traefik, under steady requests."""
+"""Follows docs/start/production-services.md with the real PostgreSQL and Traefik, under steady requests.
+
+The variants change the shop's job file in ways that are common elsewhere."""
 import glob
 import http.client
 import itertools
 import re
 import shlex
 import shutil
+import subprocess
 import threading
 import time
 import unittest
@@ -13,6 +16,7 @@ import uuid
 from pathlib import Path
 from typing import Any
 
+from consul import VERSION_CONSTRAINT
 from drover import wait_for
 from machine_agent import MachineAgent
 from recommended_cluster import RecommendedCluster
@@ -62,7 +66,7 @@ class Customers(threading.Thread):
                 self.lost.append(f"{time.strftime('%X')} {path}: {status} {text}")
 
 
-class ProductionGuide(unittest.TestCase):
+class Shop(unittest.TestCase):
     def setUp(self) -> None:
         require(glob.glob("/usr/lib/postgresql/*/bin/initdb"), "PostgreSQL is not installed")
         programs = Path(require_program("traefik")).resolve().parent
@@ -71,11 +75,21 @@ class ProductionGuide(unittest.TestCase):
         for client in self.cluster.clients:
             client.machine.ok(f"mount --bind {programs} /usr/local/bin")
         shutil.copytree(f"{SOURCE}/examples/production", self.server.dir, dirs_exist_ok=True)
+        self.prepare()
         self.cluster.form()
         self.customers = Customers([client.ip for client in self.cluster.clients])
         self.addCleanup(self.customers.finished.set)
         self.history: list[str] = []
         self.unused = set(re.findall(r"(?m)^## (.*)", GUIDE))
+
+    def prepare(self) -> None:
+        """Changes the machines or the job files before the cluster is formed."""
+
+    def edit(self, name: str, pattern: str, replacement: str) -> None:
+        path = Path(self.server.dir, f"{name}.nomad.hcl")
+        text, count = re.subn(pattern, replacement, path.read_text(), count=1)
+        self.assertEqual(count, 1, pattern)
+        path.write_text(text)
 
     def follow(self, title: str, node: str = "client-1") -> str:
         """Runs a section's commands, and returns their output."""
@@ -125,12 +139,16 @@ class ProductionGuide(unittest.TestCase):
                  every=0.5)
         self.customers.database_restarts = False
 
-    def test_routine_work_loses_no_request(self) -> None:
+    def open_shop(self) -> str:
         logs = self.follow("Start")
-        self.assertEqual(set(re.findall(r'(?m)^\[(\d)\] .*"GET / ', logs)), set("012"))
+        for client in self.cluster.clients:
+            wait_for(f"the shop answers on {client.name}", lambda: Customers([client.ip]).get("/")[0] == 200)
         self.customers.start()
         threading.Thread(target=self.watch_catalog, daemon=True).start()
         self.wait_for_page("release 1, key a")
+        return logs
+
+    def deploy(self) -> None:
         self.follow("Deploy")
         failed = self.follow("A failed deploy")
         self.assertIn("The last deployment above is its rollback", failed)
@@ -138,18 +156,33 @@ class ProductionGuide(unittest.TestCase):
         self.assertIn(("shop", "dependency-failed"), self.problems())
         self.wait_for_page("release 2, key a")
         self.follow("Repair the migration")
+
+    def restart(self) -> None:
         self.follow("A malformed secret")
         wait_for("the error is reported", lambda: ("shop", "template-failing") in self.problems(), every=0.5)
         self.follow("Rotate a secret")
         self.wait_for_page("release 3, key b")
         self.follow("Restart")
+
+    def close_shop(self) -> None:
+        self.customers.finished.set()
+        self.customers.join()
+        self.assertEqual(self.customers.lost, [], self.history)
+        print(f"{len(self.customers.pages)} pages and {len(self.customers.orders)} orders succeeded; "
+              f"{self.customers.excused} orders failed while the database's node restarted")
+
+
+class ProductionGuide(Shop):
+    def test_routine_work_loses_no_request(self) -> None:
+        self.assertEqual(set(re.findall(r'(?m)^\[(\d)\] .*"GET / ', self.open_shop())), set("012"))
+        self.deploy()
+        self.restart()
         for client in self.cluster.clients:
             self.reboot(client)
         self.follow("Spread the instances again")
         self.assertEqual(len({alloc["NodeID"] for alloc in self.running("shop")}), 3)
+        self.close_shop()
 
-        self.customers.finished.set()
-        self.customers.join()
         self.follow("Back up")
         dump, = wait_for("the dump exists", lambda: [
             path for client in self.cluster.clients for path in Path(client.data_dir).glob("*volumes/*/shop-*.sql")])
@@ -157,8 +190,78 @@ class ProductionGuide(unittest.TestCase):
         self.assertEqual(self.unused, set())
         create = re.findall(r"(?m)^drover (volume create \S+)", GUIDE)[0]
         self.assertIn("2 volumes now have the name", self.server.cli(*create.split()).stderr)
-        print(f"{len(self.customers.pages)} pages and {len(self.customers.orders)} orders succeeded; "
-              f"{self.customers.excused} orders failed while the database's node restarted")
+
+
+class WithConsul(ProductionGuide):
+    def prepare(self) -> None:
+        require_program("consul")
+        first = self.cluster.clients[0]
+        for client in self.cluster.clients:
+            role = "-server -bootstrap" if client is first else f"-retry-join={first.ip} -retry-interval=1s"
+            program = f"env TMPDIR={client.dir} /usr/local/bin/consul"  # each run of it leaves a directory there
+            command = (f"{program} agent {role} -bind={client.ip} -data-dir={client.dir}/consul "
+                       "-hcl=disable_update_check=true")
+            client.add_config("consul {}")
+            consul = subprocess.Popen([*client.machine.enter, *command.split()], stdout=subprocess.DEVNULL)
+            self.addCleanup(consul.wait)
+            self.addCleanup(consul.kill)
+            wait_for("Consul has a leader", lambda: client.machine.run(f"{program} kv put a b").stdout)
+        self.edit("shop", r'provider += "nomad"', 'provider = "consul"')
+        self.edit("shop", r"passing_only = true", "")
+        self.edit("shop", r"network \{", VERSION_CONSTRAINT + "\nnetwork {")
+        self.edit("traefik", r'(?s)"--providers.nomad.*watch=true",',
+                  '"--providers.consulcatalog.exposedbydefault=false", "--providers.consulcatalog.refreshinterval=1s",')
+
+
+class OnlyMaxParallel(Shop):
+    def prepare(self) -> None:
+        self.edit("shop", r"update \{[^}]*\}", "update { max_parallel = 1 }")
+
+    def test_routine_work_loses_no_request(self) -> None:
+        self.open_shop()
+        self.follow("Deploy")
+        # Nothing reverts this release, and its deployment would take ten minutes to fail.
+        self.server.cli("job", "run", "-detach", "-var", "release=broken", "shop.nomad.hcl")
+        wait_for("the crash is reported", lambda: "shop" in dict(self.problems()), every=0.5)
+        self.server.cli("job", "revert", "shop", "1")
+        self.follow("Repair the migration")
+        self.restart()
+        for client in self.cluster.clients:
+            self.reboot(client)
+        self.close_shop()
+
+
+class SingleReplica(Shop):
+    """A restart interrupts a single replica, so this rotates no secret."""
+
+    def prepare(self) -> None:
+        self.edit("shop", r"count += 3", "count = 1")
+        self.edit("shop", r"update \{", "update {\ncanary = 1\nauto_promote = true")
+
+    def test_updates_and_drains_lose_no_request(self) -> None:
+        self.open_shop()
+        self.deploy()
+        self.wait_for_page("release 3, key a")
+        for client in self.cluster.clients:
+            self.reboot(client)
+        self.close_shop()
+
+
+class NodeInMaintenance(Shop):
+    def prepare(self) -> None:
+        self.edit("shop", r"network \{", "constraint { distinct_hosts = true }\nnetwork {")
+
+    def test_routine_work_loses_no_request(self) -> None:
+        self.open_shop()
+        database_node = self.running("postgres")[0]["NodeName"]
+        node = next(client.name for client in self.cluster.clients if client.name != database_node)
+        self.follow("Reboot a node", node)
+        self.assertEqual(len(self.running("shop")), 2)
+        self.deploy()
+        self.restart()
+        self.follow("Return the node", node)
+        wait_for("the third replica runs", lambda: len(self.running("shop")) == 3)
+        self.close_shop()
 
 
 if __name__ == "__main__":

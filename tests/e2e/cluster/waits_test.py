@@ -2,6 +2,7 @@
 """Template changes, skipped launches and service lookups when some allocations are unhealthy or stuck."""
 import contextlib
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from drover import job, task, wait_for
@@ -88,6 +89,48 @@ class Waits(unittest.TestCase):
         self.server.run_job(job("backup", [reader("backup", "true")], "batch")
                             | {"Periodic": {"Specs": ["* * * * * * *"], "ProhibitOverlap": True}})
         self.assert_reported("backup", "launch-skipped", "has not finished (prohibit_overlap)")
+
+    def test_a_dead_service_is_reported_and_revived(self) -> None:
+        self.set_value("dead", "bad")
+        file = """job "dead" {
+          group "g" {
+            restart { attempts = 0 }
+            reschedule {
+              attempts  = 0
+              unlimited = false
+            }
+            update { min_healthy_time = "1s" }
+            task "t" {
+              driver = "exec"
+              template {
+                destination = "local/value"
+                data        = "{{ with nomadVar \\"nomad/jobs/dead\\" }}{{ .value }}{{ end }}"
+              }
+              config {
+                command = "/bin/sh"
+                args    = ["-c", "grep -q good /local/value && exec sleep 3600"]
+              }
+            }
+          }
+        }"""
+        for _ in range(2):
+            done = self.server.cli("job", "run", "-", stdin=file, ok=False)
+            self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("drover job restart dead", done.stderr)
+        self.assertIn("unhealthy", self.server.cli("job", "restart", "dead", ok=False).stderr)
+        self.set_value("dead", "good")
+        self.server.cli("job", "restart", "dead")
+        self.wait_tasks("dead", ("dead", 0), ("dead", 0), ("running", 0))
+
+    def test_a_restart_accepts_an_allocation_that_was_replaced_meanwhile(self) -> None:
+        self.server.run_job(job("moves", [task(driver="exec")], count=2, Update={"MinHealthyTime": 5 * SECOND}))
+        wait_for("a stable version", lambda: self.server.get("/v1/job/moves")["Stable"])
+        with ThreadPoolExecutor() as pool:
+            restart = pool.submit(self.server.cli, "job", "restart", "moves")
+            self.wait_tasks("moves", ("running", 0), ("running", 1))
+            waiting, = [one for one in self.server.allocs("moves") if one["TaskStates"]["t"]["Restarts"] == 0]
+            self.server.cli("alloc", "stop", "-detach", waiting["ID"])
+            self.assertIn("has been stopped meanwhile", restart.result().stdout)
 
     def test_lookups_omit_instances_that_are_not_passing(self) -> None:
         def statuses(path: str) -> list[str]:

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What becomes of services and system jobs through updates, drains and failures.
 #include "jobspec/job.h"
+#include "proto/cluster/volumes.pb.h"
 #include "tests/sim/generated/played_scenario.h"
 
 namespace drover::server::sim::generated {
@@ -103,6 +104,16 @@ TEST_F(Services, AnUpdateSucceedsWhileANodeIsInMaintenance) {
     EXPECT_EQ(serving(), 3);
 }
 
+TEST_F(Services, ARollbackSucceedsWhileANodeIsInMaintenance) {
+    play(
+        "cluster nodes=3\nrun job=a type=service count=3 parallel=1 placement=distinct auto-revert\nwait "
+        "s=30");
+    play("drain node=0 deadline=300\nwait s=20\nedit job=a tasks broken\nwait s=240");
+    EXPECT_EQ(job()->version(), 2);
+    EXPECT_EQ(deployment(), "successful");
+    EXPECT_EQ(serving(), 2);
+}
+
 TEST_F(Services, AWaitForADrainedNodeIsReportedAtOnce) {
     play("cluster nodes=2\nrun job=a type=service count=2 parallel=1 port\nwait s=30");
     play("drain node=0 deadline=300\nwait s=20\nedit job=a tasks\nwait s=2");
@@ -145,6 +156,67 @@ TEST_F(Services, ScalingDuringABrokenUpdateAddsTheGoodVersion) {
     EXPECT_GE(fewest_serving_within(100), 3);
 }
 
+TEST_F(Services, ScalingDownWaitsUntilAnUpdateHasBeenHealthy) {
+    play("cluster\nrun job=a type=service count=2 parallel=1\nwait s=30\nedit job=a tasks broken\nwait s=10");
+    EXPECT_FALSE(user_->perform(parse_scenario("scale job=a count=1")[0]));
+    play("fail-deployment job=a\nscale job=a count=1");
+    EXPECT_EQ(fewest_serving_within(60), 1);
+}
+
+TEST_F(Services, ARollbackKeepsTheCountThatWasSetDuringTheUpdate) {
+    play("cluster\nrun job=a type=service count=2 parallel=1 auto-revert\nwait s=30");
+    play("edit job=a tasks broken\nwait s=10\nscale job=a count=4\nwait s=240");
+    EXPECT_EQ(deployment(), "successful");
+    EXPECT_EQ(serving(), 4);
+}
+
+TEST_F(Services, AReplicaKeepsItsNodeAlthoughADrainedOneWaitsForIt) {
+    play("cluster nodes=3\nrun job=a type=service count=3 parallel=1 placement=distinct\nwait s=30");
+    play("drain node=0 deadline=300\nwait s=20\nstop-alloc job=a\nwait s=10");
+    EXPECT_EQ(count_attempts([this](const Attempt& one) {
+                  return one.runs() && !one.previous.empty() &&
+                         cluster_->ledger.attempts.at(one.previous).stopped_by_hand;
+              }),
+              1);
+}
+
+TEST_F(Services, ADrainNamesAReplacementThatIsNotHealthy) {
+    play("cluster nodes=2\ncordon node=1\nrun job=a type=service parallel=1 canary=1\nwait s=30");
+    play("undrain node=1\ndrain node=0 deadline=300\nwait s=2\ncrash-task job=a pick=1\nwait s=32");
+    play("crash-task job=a pick=1\nwait s=35");
+    EXPECT_PRED_FORMAT2(IsSubstring, "because its replacement is not healthy", problems());
+}
+
+TEST_F(Services, AnotherNodeDoesNotEndTheDelayOfASystemAllocation) {
+    play("cluster nodes=2\ncordon node=1\nrun job=a type=system\nwait s=30\ncrash-task job=a\nwait s=5");
+    play("undrain node=1\nwait s=5");
+    EXPECT_EQ(serving(), 1);
+    play("wait s=25");
+    EXPECT_EQ(serving(), 2);
+}
+
+TEST_F(Services, ScalingDoesNotSkipAPromotionOrAPause) {
+    const auto scales = [this] { return user_->perform(parse_scenario("scale job=a count=3")[0]); };
+    play(
+        "cluster\nrun job=a type=service count=2 parallel=1 canary=1\nwait s=30\nedit job=a tasks\nwait "
+        "s=10");
+    EXPECT_FALSE(scales());
+    play("promote job=a\npause-deployment job=a");
+    EXPECT_FALSE(scales());
+    play("resume-deployment job=a");
+    EXPECT_TRUE(scales());
+}
+
+TEST_F(Services, AnAddedReplicaThatIsStillStartingHoldsNoTemplateChangeBack) {
+    play("cluster\nrun job=a type=service count=2 parallel=1 warms-up=40\nwait s=60\nscale job=a count=3");
+    play("wait s=2");
+    auto& client = cluster_->clients.front();
+    for (const auto& [id, runner] : client.runners)
+        if (runner->attempt.index < 2) client.request_restart(id, cluster_->world.unix_now());
+    play("wait s=5");
+    EXPECT_EQ(restarted(), 1);
+}
+
 TEST_F(Services, ACommandRevivesAServiceWithoutRescheduleAttempts) {
     play("cluster\nrun job=a type=service reschedules=0\nwait s=30\ncrash-task job=a\nwait s=30");
     EXPECT_EQ(serving(), 0);
@@ -175,6 +247,20 @@ TEST_F(Services, ASystemUpdateThatMatchesNoNodeFailsAndStopsNothing) {
     play("cluster\nrun job=a type=system parallel=1\nwait s=30\nedit job=a avoid=0");
     EXPECT_EQ(fewest_serving_within(200), 1);
     EXPECT_EQ(deployment(), "failed");
+}
+
+TEST_F(Services, AHealthySystemUpdateLeavesANodeThatLacksItsVolume) {
+    play("cluster nodes=2\nrun job=a type=system parallel=1\nwait s=30");
+    cluster::VolumeDeleteRequest request;
+    request.set_id(cluster_->clients.back().volume_id);
+    request.set_force(true);
+    ASSERT_TRUE(cluster_->call("Volumes.Delete", request));
+    play("run job=a type=system parallel=1 volume\nwait s=2");
+    EXPECT_EQ(count_attempts([](const Attempt& one) { return one.runs() && one.node == "n1"; }), 1);
+    play("wait s=30");
+    EXPECT_EQ(count_attempts([](const Attempt& one) { return one.runs() && one.node == "n1"; }), 0);
+    EXPECT_EQ(serving(), 1);
+    EXPECT_EQ(deployment(), "successful");
 }
 
 TEST_F(Services, APlanWarnsOfAnOutage) {
