@@ -52,12 +52,12 @@ std::map<std::string, ReplicaHistory> other_replicas(const Ledger& ledger, const
     return replicas;
 }
 
-// Returns true if a drain has stopped the replica, and the servers know that and have found no node for it.
+// Returns true if a drain has stopped the replica, and the servers have found no node for it.
 bool is_stranded(const Ledger& ledger, const std::string& slot) {
     const Attempt* last = nullptr;
     for (const auto& [id, one] : ledger.attempts)
         if (one.slot == slot && (!last || one.placed_at > last->placed_at)) last = &one;
-    return last && last->drained && last->reported_at != 0;
+    return last && last->drained && !last->runs();
 }
 
 int64_t memory_of(const AllocRecord& record) {
@@ -189,6 +189,7 @@ void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attemp
         return;
     const auto* group = model::find_group(job, attempt.alloc->task_group());
     if (!group || group->update().max_parallel() == 0 || model::recovers_together(job, group->name())) return;
+    if (kind == StopKind::Restart && model::recovers_together(attempt.alloc->job(), group->name())) return;
     attempt.taken_at = now;
     int64_t down = 1, serving = 0;
     for (const auto& [slot, replica] : other_replicas(ledger, attempt, group->count(), now)) {

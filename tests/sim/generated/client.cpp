@@ -59,6 +59,12 @@ void Client::set_check(Attempt& attempt, bool passes) {
 void Client::signal_process(Attempt& attempt, Process& process, int64_t kill_timeout) {
     if (!process.running) return;
     attempt.stop_allowed |= serves_at_lost_address(node_, attempt.alloc->job(), *attempt.alloc);
+    if (const auto state = servers_.state())
+        for (const auto& one : state->job_deployments(namespace_of(attempt.job_id), attempt.job_id))
+            attempt.rolled_back |= one->modify_index() > attempt.first_version &&
+                                   one->status_description().contains(" - rolling back");
+    else
+        attempt.rolled_back |= attempt.group().update().auto_revert();
     ledger.signal(attempt, process);
     exit_process(attempt, process, kill_timeout, 137);
     exit_process(attempt, process, task_setting(attempt, process, "STOPS_IN") * kSecond,
@@ -162,9 +168,9 @@ void Client::advance_shutdown(int seconds) {
     using agent::alloc_event::NodeShutdown;
     bool stopped = seconds > 0;
     for (const auto& [id, runner] : runners) {
+        runner->attempt.met_shutdown |= runner->attempt.reported_at == 0;
         if (seconds % 60 == 0 && seconds <= 120)
             runner->input(NodeShutdown{static_cast<NodeShutdown::Urgency>(seconds / 60)});
-        runner->attempt.met_shutdown |= runner->attempt.reported_at == 0;
         stopped = stopped && runner->machine().stopped_for_shutdown(runner->views());
     }
     if (!stopped && seconds < 200) return after(kSecond, [this, seconds] { advance_shutdown(seconds + 1); });
@@ -178,6 +184,14 @@ void Client::advance_shutdown(int seconds) {
 bool Client::set_partitioned(bool partitioned) {
     if (partitioned) mark_fault();
     return std::exchange(partitioned_, partitioned) != partitioned;
+}
+
+void Client::delay_stream(const std::string& stream, int64_t for_ns) {
+    static const std::map<std::string, std::string_view> kMethods = {{"heartbeats", "Node.UpdateStatus"},
+                                                                     {"list", "Node.GetClientAllocs"},
+                                                                     {"reports", "Node.UpdateAllocs"}};
+    late_method_ = kMethods.at(stream);
+    late_until_ = world.mono_now() + for_ns;
 }
 
 bool Client::set_disk_broken(bool broken) {
@@ -243,7 +257,8 @@ void Client::after(int64_t delay, const std::function<void()>& work) {
 template <class Response, class Request>
 void Client::call(std::string_view method, Request request, const std::function<void(const Response&)>& then,
                   const std::function<void()>& failed) {
-    if (partitioned_) return after(2 * kSecond, failed);
+    const bool is_late = method == late_method_ && world.mono_now() < late_until_;
+    if (partitioned_ || is_late) return after(2 * kSecond, failed);
     ports::call<Response>(
         servers_, method, std::move(request),
         [this, agent = agents_, then, failed](Result<Response> response) {

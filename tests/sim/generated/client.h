@@ -81,9 +81,13 @@ class Client {
     bool set_partitioned(bool partitioned);
     bool set_volume_hung(bool hung);
     bool change_hardware(std::string_view verb);
+    // Fails one kind of call for a while, so that the others overtake it. Each has its own backoff.
+    void delay_stream(const std::string& stream, int64_t for_ns);
 
     const model::Node& node() const { return node_; }
-    bool is_healthy() const { return agent_runs_ && !partitioned_ && !shutting_down_; }
+    bool is_healthy() const {
+        return agent_runs_ && !partitioned_ && !shutting_down_ && world.mono_now() >= late_until_;
+    }
     bool disk_is_broken() const { return last_written_.has_value(); }
     bool volume_hangs() const { return !model::volume_fault(node_, volume_id).empty(); }
     std::string boot_id() const { return std::to_string(boots_); }
@@ -152,6 +156,8 @@ class Client {
     // While the disk is broken, what it has of `store`. The disk works again when the agent has ended.
     std::optional<std::map<std::string, StoredAlloc>> last_written_;
     int64_t disk_broke_at_ = 0;
+    std::string_view late_method_;
+    int64_t late_until_ = 0;
     int address_ = 1;
     uint64_t boots_ = 1, agents_ = 0;
     bool agent_runs_ = false, partitioned_ = false, shutting_down_ = false, reboots_ = false;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The invariants that hold once all faults are repaired.
+#include <ranges>
+
 #include "proto/cluster/health.pb.h"
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/runs/run_results.h"
@@ -55,6 +57,40 @@ std::string service_difference(const Cluster& cluster, const model::Job& job) {
                        fmt::join(wanted, " "));
 }
 
+// An update that waits for an operator must leave as many replicas as the last stable version had, apart from
+// those that have failed in a later version.
+std::string shortfall_of_held_update(Cluster& cluster, const model::Job& job) {
+    const auto state = cluster.state();
+    const auto versions = state->job_versions(job.namespace_(), job.id());
+    const auto stable = std::ranges::find_if(versions, [](const JobPtr& one) { return one->stable(); });
+    if (job.type() != model::kJobTypeService || stable == versions.end() ||
+        has_eval(*state, job, model::kEvalStatusBlocked) || !dependency_hold(*state, job).empty())
+        return "";
+    for (const auto& group : job.task_groups()) {
+        const auto* good = model::find_group(**stable, group.name());
+        if (!good || good->tasks(0).env().at("BROKEN") == "1") continue;
+        const auto is_out_of_attempts = [&](const JobPtr& version) {
+            const auto* one = model::find_group(*version, group.name());
+            return one && !one->reschedule_policy().unlimited() && has_failed(cluster.ledger, job);
+        };
+        if (std::ranges::any_of(versions, is_out_of_attempts)) continue;
+        int64_t missing = std::min(group.count(), good->count());
+        std::map<std::string, const Attempt*> latest;  // by slot
+        for (const auto& [id, one] : cluster.ledger.attempts) {
+            if (one.job_id != job.id() || !one.alloc || one.group().name() != group.name()) continue;
+            missing -= one.runs("main") ? 1 : 0;
+            if (auto& last = latest[one.slot]; !last || last->placed_at < one.placed_at) last = &one;
+        }
+        const auto failed = std::ranges::count_if(latest | std::views::values, [&](const Attempt* one) {
+            return !one->runs() && one->has_failed_process() &&
+                   one->alloc->job().version() > (*stable)->version();
+        });
+        if (missing > 0 && !cluster.ledger.excuses({{"missing: failed its update", missing <= failed}}))
+            return fmt::format("the held update of {}.{} lacks {} replicas", job.id(), group.name(), missing);
+    }
+    return "";
+}
+
 bool is_excused(const State& state, const model::Job& job) {
     if (job.stop()) return false;
     if (has_eval(state, job, model::kEvalStatusBlocked)) return true;
@@ -96,6 +132,7 @@ std::string unsettled(Cluster& cluster) {
         if (active && (record->brief.server_terminal || is_run(*record->job) || !attempt.runs("main") ||
                        attempt.runs("poststart")))
             return describe(attempt) + " still runs";
+        if (active && attempt.fails_check()) return describe(attempt) + " is warming up";
         if (active && may_delay_reclaim(*state, attempt, cluster.world.unix_now()))
             return describe(attempt) + " is within its minimum run time";
         if (active && may_delay_evacuation(cluster, *record))
@@ -103,7 +140,7 @@ std::string unsettled(Cluster& cluster) {
     }
     std::string found;
     state->jobs.each([&](std::string_view key, const JobPtr& job) {
-        if (is_excused(*state, *job)) return true;
+        if (is_excused(*state, *job)) return (found = shortfall_of_held_update(cluster, *job)).empty();
         if (!model::runs_to_completion(job->type())) found = service_difference(cluster, *job);
         if (is_run(*job) && state->summaries.get(key)->outcome().empty())
             found = job->id() + " has no outcome";

@@ -119,8 +119,8 @@ class JobFile {
         add("chip-cores", "device 'acme/npu/core' { count = % }");
         add("}");
         add("warms-up",
-            "service {; provider = 'nomad'; name = 'web'; check {; type = 'script'; command = 'probe';"
-            "interval = '1s'; timeout = '1s'; }; }");
+            "service {; provider = 'nomad'; name = 'web'; passing_only = true; check {; type = 'script';"
+            "command = 'probe'; interval = '1s'; timeout = '1s'; }; }");
         add("leader", "leader = true");
         add("requeue", "init {}");
         add("task-delay", "shutdown_delay = '%s'");

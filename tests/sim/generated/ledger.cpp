@@ -87,6 +87,15 @@ void Ledger::check(const std::string& invariant, bool holds, const std::string& 
     if (!holds && violation_.empty()) violation_ = invariant + ": " + detail;
 }
 
+bool Ledger::excuses(std::initializer_list<Exception> exceptions) {
+    static const char* const disabled = std::getenv("DROVER_SIM_WITHOUT");
+    const auto found = std::ranges::find_if(exceptions, [](const Exception& one) {
+        return one.applies && (disabled == nullptr || one.name != disabled);
+    });
+    if (found != exceptions.end()) count(fmt::format("exception {}", found->name));
+    return found != exceptions.end();
+}
+
 Attempt& Ledger::attempt(const model::Allocation& alloc, const model::Job& job) {
     auto& one = attempts[alloc.id()];
     if (!one.id.empty()) return one;
@@ -149,16 +158,23 @@ void Ledger::check_overlap(const Attempt& attempt, const Attempt& other, const s
         block.wait_until_lost() && &older == &other && other.runs() && !older.abandoned && task != "poststop")
         check("a requeue waits for lost_after",
               world_.unix_now() >= older.placed_at + block.lost_after() - kSecond, describe(newer));
-    if (newer.canary || older.canary || older.surges || older.released || newer.released) return;
-    if (newer.unreachable && !is_guarded(newer)) return;
+    if (other.runs() &&
+        excuses({{"overlap: canary", newer.canary || older.canary},
+                 {"overlap: surge", older.surges},
+                 {"overlap: given up", older.released || newer.released},
+                 {"overlap: unreachable successor", newer.unreachable && !is_guarded(newer)}}))
+        return;
     if (const auto& block = older.group().disconnect();
         block.wait_until_lost() && newer.previous == older.id && other.runs() && !older.stop_allowed &&
         older.group().gang().empty() && newer.first_version == older.first_version &&
         !intents[older.job_id].stop.cover(older))
         check("no second copy before lost_after",
               newer.placed_at >= older.placed_at + block.lost_after() - kSecond, describe(newer));
-    if (older.unreachable && (!is_guarded(older) || task == "poststop" || other.runs("poststop"))) return;
-    check("one copy of an index", !other.runs(), describe(attempt) + " starts beside " + describe(other));
+    const bool involves_poststop = task == "poststop" || other.runs("poststop");
+    check("one copy of an index",
+          !other.runs() || excuses({{"overlap: unreachable", older.unreachable && !is_guarded(older)},
+                                    {"overlap: poststop", older.unreachable && involves_poststop}}),
+          describe(attempt) + " starts beside " + describe(other));
 }
 
 void Ledger::check_resources(const Attempt& attempt) {
@@ -250,36 +266,73 @@ void Ledger::check_disk(const Attempt& attempt) {
          at = attempts.find(at->second.previous))
         if (at->second.canary) return;
     const auto& intent = intents[attempt.job_id];
-    if (intent.discard.cover(*last) || intent.reopen.cover(*last) || last->released || last->runs()) return;
-    // The servers collect a lost allocation whose own version had no sticky disk.
     const auto& last_disk = last->group().ephemeral_disk();
-    if (last->unreachable && !last_disk.sticky() && !last_disk.migrate()) return;
-    if (last->node != attempt.node && (!disk.migrate() || last->node_failed)) return;
-    // Two copies have different data, and either can win.
-    if (attempt.group().disconnect().lost_after() > 0 &&
-        std::ranges::any_of(attempts, [&](const auto& other) {
-            return other.second.slot == attempt.slot && other.second.unreachable;
-        }))
-        return;
-    check("sticky data", attempt.inherited_disk, describe(attempt) + " lacks the disk of " + describe(*last));
+    const bool had_duplicate = attempt.group().disconnect().lost_after() > 0 &&
+                               std::ranges::any_of(attempts, [&](const auto& other) {
+                                   return other.second.slot == attempt.slot && other.second.unreachable;
+                               });
+    check("sticky data",
+          attempt.inherited_disk ||
+              excuses(
+                  {{"disk: discarded", intent.discard.cover(*last) || intent.reopen.cover(*last)},
+                   {"disk: given up", last->released || last->runs()},
+                   {"disk: was not sticky", last->unreachable && !last_disk.sticky() && !last_disk.migrate()},
+                   {"disk: other node", last->node != attempt.node && !disk.migrate()},
+                   {"disk: old node failed", last->node != attempt.node && last->node_failed},
+                   {"disk: duplicate", had_duplicate}}),
+          describe(attempt) + " lacks the disk of " + describe(*last));
+}
+
+// Returns true if another member has ended or must end, or has not started.
+bool Ledger::gang_is_incomplete(const Attempt& member) const {
+    const auto& job = member.alloc->job();
+    int64_t missing = 0;
+    for (const auto& group : job.task_groups()) missing += group.count();
+    std::set<std::string> running;
+    for (const auto& [id, other] : attempts) {
+        const bool is_whole = other.runs("main") && !other.stop_allowed && !other.node_failed &&
+                              !other.has_failed_process() && !other.task_succeeded("sibling");
+        if (other.job_id == member.job_id && is_whole && other.placed_at <= member.placed_at &&
+            (!other.stop_known || &other == &member))
+            running.insert(other.slot);
+    }
+    return std::ssize(running) < missing;
+}
+
+bool Ledger::has_cause_to_stop(const Attempt& attempt) {
+    const auto& group = attempt.group();
+    const auto& intent = intents[attempt.job_id];
+    const bool has_duplicate = std::ranges::any_of(attempts, [&](const auto& entry) {
+        const auto& other = entry.second;
+        return other.slot == attempt.slot && &other != &attempt && other.unreachable &&
+               (other.reported_at == 0 || other.reported_at >= attempt.placed_at);
+    });
+    const bool over_limit =
+        group.max_run_duration() > 0 && std::ranges::any_of(attempts, [&](const auto& entry) {
+            const auto& other = entry.second;
+            const bool shares_limit =
+                &other == &attempt || (other.job_id == attempt.job_id && !group.gang().empty());
+            return shares_limit && world_.unix_now() >= other.placed_at + group.max_run_duration();
+        });
+    const bool stops_itself = attempt.node_failed && group.disconnect().stop_on_client_after() > 0;
+    return excuses({
+        {"stop: command", attempt.stop_allowed || intent.stop.cover(attempt)},
+        {"stop: end of its group", attempt.has_failed_process() || attempt.task_succeeded("main")},
+        {"stop: time limit", over_limit},
+        {"stop: preemption", attempt.alloc->desired_status() == model::kAllocDesiredEvict},
+        {"stop: shutdown", attempt.met_shutdown},
+        {"stop: unreachable", attempt.unreachable || stops_itself},
+        {"stop: canary", attempt.canary},
+        {"stop: rollback", attempt.rolled_back},
+        {"stop: duplicate", has_duplicate},
+        {"stop: gang", !group.gang().empty() && gang_is_incomplete(attempt)},
+    });
 }
 
 void Ledger::signal(Attempt& attempt, Process& process) {
     note(fmt::format("  {} signals {}", describe(attempt), process.task));
     process.told_to_stop = true;
-    const auto& group = attempt.group();
-    const auto has_duplicate = std::ranges::any_of(attempts, [&](const auto& other) {
-        return other.second.slot == attempt.slot && other.second.unreachable;
-    });
-    const bool ends_by_itself = attempt.has_failed_process() || attempt.task_succeeded("main");
-    const bool over_limit =
-        group.max_run_duration() > 0 && world_.unix_now() >= attempt.placed_at + group.max_run_duration();
-    const bool rolled_back = attempt.canary || group.update().auto_revert();
-    check("no stop without a cause",
-          attempt.stop_allowed || attempt.node_failed || has_duplicate || ends_by_itself || over_limit ||
-              rolled_back || !group.gang().empty() ||
-              attempt.alloc->desired_status() == model::kAllocDesiredEvict ||
-              intents[attempt.job_id].stop.cover(attempt),
+    check("no stop without a cause", has_cause_to_stop(attempt),
           describe(attempt) + ": " + attempt.alloc->desired_description());
 }
 

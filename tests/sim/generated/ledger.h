@@ -33,8 +33,10 @@ struct Attempt {
     bool canary = false;
     bool surges = false;  // a drain starts its replacement first
     bool drained = false;
+    bool rolled_back = false;  // a failed deployment has reverted its job since it was placed
     int64_t check_failed_at = 0, check_passed_at = 0;  // its service's check fails while the first is later
     bool check_broken = false;
+    bool check_warns = false;  // that failure is only a warning, for which `passing_only` hides the service
     std::shared_ptr<const model::Allocation> alloc;  // as its client last received it; null before that
     std::deque<Process> processes;
 
@@ -93,6 +95,12 @@ struct JobIntent {
     bool launched_by_hand = false;
 };
 
+// A documented reason for which an invariant need not hold.
+struct Exception {
+    std::string_view name;
+    bool applies;
+};
+
 class Ledger {
  public:
     Ledger(SimulatedRuntime& world, Coverage& coverage, bool trace)
@@ -106,6 +114,8 @@ class Ledger {
 
     void count(const std::string& what) { ++coverage_[what]; }
     void check(const std::string& invariant, bool holds, const std::string& detail);
+    // Returns true if one of the exceptions applies, and counts the first that does.
+    bool excuses(std::initializer_list<Exception> exceptions);
     void note(const std::string& event);
     bool tracing() const { return trace_; }
     const std::string& violation() const { return violation_; }  // the first, as "invariant: detail"
@@ -121,6 +131,8 @@ class Ledger {
  private:
     void check_overlap(const Attempt& attempt, const Attempt& other, const std::string& task);
     void check_resources(const Attempt& attempt);
+    bool has_cause_to_stop(const Attempt& attempt);
+    bool gang_is_incomplete(const Attempt& member) const;
     void check_order(const Attempt& attempt, const std::string& task);
     void check_admission(const Attempt& attempt);
     void check_disk(const Attempt& attempt);

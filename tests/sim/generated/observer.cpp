@@ -243,7 +243,7 @@ void Observer::observe_run(const State& state, const model::Job& job) {
         }
     const bool nodes_ready = std::ranges::all_of(cluster_.clients, [&](const Client& client) {
         const auto node = state.node(client.node().id());
-        return node && node_ready(*node);
+        return node && node_ready(*node) && client.is_healthy();
     });
     if (nodes_ready && run.counts().contains("waiting") && job.dependencies().empty() && job.version() == 0 &&
         !run.gang() && !job.task_groups(0).has_max_concurrent() &&

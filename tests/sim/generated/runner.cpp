@@ -45,7 +45,10 @@ void Runner::begin(const StoredAlloc* stored) {
 }
 
 void Runner::update(const AllocationPtr& alloc) {
-    attempt.node_failed |= !alloc->alloc_states().empty();  // the observer may not have seen that yet
+    // The observer may not have seen that yet.
+    attempt.unreachable |=
+        !alloc->alloc_states().empty() || alloc->client_status() == model::kAllocClientLost;
+    attempt.node_failed |= attempt.unreachable;
     attempt.alloc = alloc;
     attempt.stop_known = model::server_terminal(*alloc);
     for (auto& [name, task] : tasks_)
@@ -91,7 +94,8 @@ void Runner::evaluate() {
         checks.answered = 1;
         checks.healthy = attempt.fails_check() ? 0 : 1;
         checks.since_ns = attempt.check_passed_at;
-        checks.critical = attempt.fails_check() ? "no response" : "";
+        checks.hiding = attempt.fails_check() ? "no response" : "";
+        checks.critical = attempt.check_warns ? "" : checks.hiding;
     }
     input(alloc_event::TasksChanged{checks});
 }

@@ -301,6 +301,7 @@ bool User::change_alloc(const Step& step) {
     auto& attempt = runner->attempt;
     if (step.verb == "break-check") {
         if (attempt.check_passed_at == 0 || attempt.fails_check()) return false;
+        attempt.check_warns = step.has("warns");
         client->set_check(attempt, false);
         return attempt.check_broken = true;
     }
@@ -341,6 +342,7 @@ bool User::change_node(const Step& step) {
     auto& client = cluster_.clients[static_cast<size_t>(step.number("node")) % cluster_.clients.size()];
     const auto& node = client.node();
     ledger_.nodes_have_left = true;
+    if (step.has("late") && !client.is_healthy()) client.delay_stream(step.text("late"), 6 * kSecond);
     if (step.verb == "partition" || step.verb == "reconnect")
         return client.set_partitioned(step.verb == "partition");
     if (step.verb.ends_with("-volume")) return client.set_volume_hung(step.verb == "hang-volume");
