@@ -376,7 +376,9 @@ void AllocRunner::force_update(std::shared_ptr<const model::Allocation> alloc) {
     // Servers that went back to a saved state do not know what happened since.
     if (terminal() && !model::client_terminal(*alloc_)) {
         acknowledged("");
-        perform(alloc_action::Report{});
+        // While the hooks stop, the output is incomplete and the ports are taken. Their end is reported
+        // anyway.
+        if (machine_.phase() != AllocMachine::Phase::Ending) perform(alloc_action::Report{});
     }
 }
 

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // When an allocation ends by its own clock, or waits with its end. Method: as in alloc_registry_test.cpp.
+#include <future>
+
+#include "agent/common/lifecycle_hook.h"
 #include "agent/testing/test_agent.h"
 #include "base/clock.h"
+#include "proto/model/inventory.pb.h"
 
 namespace drover::agent {
 namespace {
@@ -85,6 +89,34 @@ TEST_F(AllocRunnerTest, AnEndThatTheServersForgotIsToldAgain) {
     }));
     std::lock_guard lock(driver_->mutex);
     EXPECT_EQ(driver_->started.size(), 1u);
+}
+
+// Hands the callback of its stop to the test.
+struct SlowStop : LifecycleHook {
+    void stop(Done done) override { stopping.set_value(std::move(done)); }
+    std::promise<Done> stopping;
+};
+
+TEST_F(AllocRunnerTest, AnUpdateDoesNotReportTheEndBeforeTheHooksHaveStopped) {
+    const auto hook = std::make_shared<SlowStop>();
+    agent_->deps().tasks.hooks.push_back({.name = "slow", .make = [hook](TaskControl&) { return hook; }});
+    auto stopping = hook->stopping.get_future();
+    give();
+    ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
+    const auto update = [this] {
+        alloc_.set_alloc_modify_index(alloc_.alloc_modify_index() + 1);
+        give();
+        model::NodeInventory unused;  // it is made on the allocation's strand, after the update
+        EXPECT_TRUE(agent_->registry->describe(AllocRegistry::Scope::All, unused));
+    };
+    alloc_.set_desired_status("stop");
+    update();
+    const auto finish_stop = stopping.get();
+    update();  // the allocation may not have seen the task's end yet
+    update();
+    EXPECT_NE(agent_->last(alloc_.id()).client_status(), "complete");
+    finish_stop({});
+    EXPECT_TRUE(agent_->wait_status(alloc_.id(), "complete"));
 }
 
 }  // namespace

@@ -213,7 +213,7 @@ plugin "mock" {{
                 text += f.read()
         self.assertEqual(text.decode(), "begun with hello k-4711\nended\n")
         with open(os.path.join(self.results, alloc["ID"]), "rb") as f:
-            self.assertEqual(f.read(), text)
+            self.assertEqual(f.read(), text, self.agent.log()[-5000:])
         self.agent.delete("/v1/job/all?purge=true")
         self.agent.wait_nothing_left()
         wait_for("its tokens are no good", lambda: not self.vault.token_accessors() and not self.proxy.logins)

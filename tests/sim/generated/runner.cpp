@@ -56,7 +56,7 @@ void Runner::update(const AllocationPtr& alloc) {
     input(alloc_event::Updated{agent::make_alloc_spec(*alloc)});
     if (machine_.record().terminal_at_ns() == 0 || model::client_terminal(*alloc)) return;
     input(alloc_event::Acknowledged{""});
-    report();
+    if (machine_.phase() != agent::AllocMachine::Phase::Ending) report();
 }
 
 std::vector<agent::TaskView> Runner::views() const {
