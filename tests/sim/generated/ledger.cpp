@@ -291,7 +291,8 @@ bool Ledger::gang_is_incomplete(const Attempt& member) const {
     std::set<std::string> running;
     for (const auto& [id, other] : attempts) {
         const bool is_whole = other.runs("main") && !other.stop_allowed && !other.node_failed &&
-                              !other.has_failed_process() && !other.task_succeeded("sibling");
+                              !other.has_failed_process() && !other.task_succeeded("sibling") &&
+                              !evacuated_at.contains(other.node);
         if (other.job_id == member.job_id && is_whole && other.placed_at <= member.placed_at &&
             (!other.stop_known || &other == &member))
             running.insert(other.slot);
@@ -307,13 +308,15 @@ bool Ledger::has_cause_to_stop(const Attempt& attempt) {
         return other.slot == attempt.slot && &other != &attempt && other.unreachable &&
                (other.reported_at == 0 || other.reported_at >= attempt.placed_at);
     });
-    const bool over_limit =
-        group.max_run_duration() > 0 && std::ranges::any_of(attempts, [&](const auto& entry) {
-            const auto& other = entry.second;
-            const bool shares_limit =
-                &other == &attempt || (other.job_id == attempt.job_id && !group.gang().empty());
-            return shares_limit && world_.unix_now() >= other.placed_at + group.max_run_duration();
+    // A gang's time runs from its first placement, and one member's limit ends all.
+    const bool over_limit = std::ranges::any_of(attempts, [&](const auto& entry) {
+        const auto& other = entry.second;
+        if (other.job_id != attempt.job_id || (&other != &attempt && group.gang().empty())) return false;
+        return std::ranges::any_of(attempt.alloc->job().task_groups(), [&](const model::TaskGroup& one) {
+            return (one.name() == group.name() || !group.gang().empty()) && one.max_run_duration() > 0 &&
+                   world_.unix_now() >= other.placed_at + one.max_run_duration();
         });
+    });
     const bool stops_itself = attempt.node_failed && group.disconnect().stop_on_client_after() > 0;
     return excuses({
         {"stop: command", attempt.stop_allowed || intent.stop.cover(attempt)},
@@ -325,6 +328,7 @@ bool Ledger::has_cause_to_stop(const Attempt& attempt) {
         {"stop: canary", attempt.canary},
         {"stop: rollback", attempt.rolled_back},
         {"stop: duplicate", has_duplicate},
+        {"stop: gang resized", !group.gang().empty() && intent.stop.granted_after(attempt.first_version)},
         {"stop: gang", !group.gang().empty() && gang_is_incomplete(attempt)},
     });
 }
