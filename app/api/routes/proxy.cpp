@@ -40,8 +40,12 @@ void send_to_node(const ExchangePtr& exchange, const std::string& node_id, const
     const int64_t duration = mono_now() - started;
     if (!exchange->services.options.tunnels)
         return fail_unreachable(*exchange, peer, dialled.error().message());
-    if (!tunnelled) tunnelled = send_by_tunnel(exchange, peer, open);
-    if (*tunnelled) return slow_dials.record(node_id, duration, mono_now());
+    if (!tunnelled) {
+        slow_dials.record(node_id, duration, mono_now());  // at once, since a stream can last for hours
+        tunnelled = send_by_tunnel(exchange, peer, open);
+        if (*tunnelled) return;
+        slow_dials.erase(node_id);
+    }
     fail_unreachable(*exchange, peer,
                      fmt::format("{}; a tunnel through the servers failed too: {}", dialled.error().message(),
                                  tunnelled->error().message()));

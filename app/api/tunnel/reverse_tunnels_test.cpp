@@ -109,11 +109,14 @@ class ReverseTunnelTest : public ::testing::Test {
         entry_options_.tunnels = caller_.get();
         entry_ = HttpServer::start(entry_options_).value();
     }
-    void start_worker_agent() {
+    void start_worker_http() {
         worker_options_.bind = {"127.0.0.1:0"};
         worker_options_.cluster = &server_->port();
         worker_options_.node = &fake_node_;
         worker_http_ = HttpServer::start(worker_options_).value();
+    }
+    void start_worker_agent() {
+        start_worker_http();
         register_node();
         worker_->listen(node_.id(), node_.secret_id(),
                         [this](UniqueFd socket) { worker_http_->serve_tunnel(std::move(socket)); });
@@ -240,9 +243,17 @@ TEST_F(ReverseTunnelTest, ASilentPortIsDialledOnce) {
     ASSERT_EQ(::listen(closed_port_.get(), 8), 0);  // the TLS handshake then times out
     use_tls();
     start_entry_agent();
-    start_worker_agent();
-    EXPECT_EQ(get_plugins(), plugins_response());
-    EXPECT_EQ(get_plugins(), plugins_response());
+    start_worker_http();
+    listen_for_sockets();
+    {
+        // The second request begins while the first is still in its tunnel.
+        const auto ask = [this] { EXPECT_EQ(get_plugins(), plugins_response()); };
+        const std::jthread first(ask);
+        auto held = take_accepted();
+        const std::jthread second(ask);
+        worker_http_->serve_tunnel(take_accepted());
+        worker_http_->serve_tunnel(std::move(held));
+    }
     EXPECT_TRUE(UniqueFd(::accept4(closed_port_.get(), nullptr, nullptr, SOCK_CLOEXEC)));
     EXPECT_FALSE(UniqueFd(::accept4(closed_port_.get(), nullptr, nullptr, SOCK_CLOEXEC)));
 }
