@@ -297,7 +297,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     bool has_news(const model::Allocation& update) {
         const auto known =
             told.try_emplace(update.id(), model::kAllocClientPending, model::Serving::NO_PROCESS).first;
-        const Standing now(update.client_status(), update.serving().state());
+        const ReportedStatus now(update.client_status(), update.serving().state());
         const bool changed = known->second != now;
         if (model::client_terminal(update))
             told.erase(known);
@@ -411,8 +411,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     bool flushing = false;
     int64_t flush_delay = 0;  // that the timer was set to; 0: not set
     bool news = false;        // among those pending
-    using Standing = std::pair<std::string, model::Serving::State>;  // with the client status
-    std::map<std::string, Standing> told;  // of living allocations, pending at first
+    using ReportedStatus = std::pair<std::string, model::Serving::State>;  // client status and serving state
+    std::map<std::string, ReportedStatus> told;  // of living allocations, pending at first
     int last_batch = 0;
     int64_t last_batch_at = 0;
     int64_t all_sent_at = 0;  // or when the first of those that wait came

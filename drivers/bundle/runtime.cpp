@@ -185,7 +185,7 @@ Error explain_launch(Error error, const std::string& dir) {
     std::string told = last_error(join_path(dir, "log"));
     if (told.empty() && ends_with(error.message(), "exited with code 137"))
         told = "the runtime was killed; the task's memory limit may be too low";
-    // Its log lacks the errors that occur inside the container.
+    // crun's log lacks the errors that occur inside the container.
     if (told.empty() && ends_with(error.message(), "/crun exited with code 1"))
         told = error.message() + "; the task's stderr has the reason";
     return told.empty() ? error : Error(error.code(), "start container: " + told, error.retry());

@@ -9,6 +9,7 @@
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/runs/runs.h"
+#include "server-lite/scheduler/place/feasible.h"
 #include "server-lite/scheduler/placement_obstacles.h"
 #include "server-lite/serving/serving.h"
 #include "server-lite/state/node_pools.h"
@@ -39,18 +40,26 @@ JobBlocker diagnose_evaluation(const model::Evaluation& eval) {
 }
 
 // The scheduler does not look at such nodes, although they may be the only ones that meet the constraints.
-std::string ineligible_nodes_note(const State& state, const model::Job& job, const model::Evaluation& eval) {
-    const auto all_excluded = [](const auto& group) {
-        return group.second.nodes_filtered() > 0 && group.second.nodes_exhausted() == 0;
-    };
-    if (std::ranges::none_of(eval.failed_tg_allocs(), all_excluded)) return "";
-    int64_t count = 0;
-    state.nodes.each([&](std::string_view, const NodePtr& node) {
-        count += in_pool(job, *node) && node->status() == model::kNodeStatusReady && !node_ready(*node);
+std::string unavailable_nodes_note(const State& state, const model::Job& job, const model::Evaluation& eval) {
+    const auto excluded = std::ranges::find_if(job.task_groups(), [&](const model::TaskGroup& group) {
+        const auto failed = eval.failed_tg_allocs().find(group.name());
+        return failed != eval.failed_tg_allocs().end() && failed->second.nodes_filtered() > 0 &&
+               failed->second.nodes_exhausted() == 0;
     });
-    return count == 0 ? ""
-                      : fmt::format(". {} other {} draining or ineligible; see `drover node status`", count,
-                                    count == 1 ? "node is" : "nodes are");
+    if (excluded == job.task_groups().end()) return "";
+    GroupFeasibility feasibility(job, *excluded, &state);
+    int64_t ineligible = 0, down = 0;
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        if (!in_pool(job, *node)) return;
+        ineligible += node->status() == model::kNodeStatusReady && !node_ready(*node);
+        down += is_cut_off(node.get()) && in_datacenters(job, *node) && feasibility.reason(*node).empty();
+    });
+    const auto nodes_are = [](int64_t count) { return count == 1 ? "node is" : "nodes are"; };
+    std::string note;
+    if (down > 0) note += fmt::format(". {} suitable {} down or disconnected", down, nodes_are(down));
+    if (ineligible > 0)
+        note += fmt::format(". {} other {} draining or ineligible", ineligible, nodes_are(ineligible));
+    return note.empty() ? note : note + "; see `drover node status`";
 }
 
 JobBlocker diagnose_placement(const State& state, const model::Job& job) {
@@ -66,7 +75,7 @@ JobBlocker diagnose_placement(const State& state, const model::Job& job) {
     if (!blocked) return {};
     if (!latest) return {JobBlocker::Cause::Placement, "Waiting for capacity", job.submit_time()};
     auto diagnosis = diagnose_evaluation(*latest);
-    diagnosis.description += ineligible_nodes_note(state, job, *latest);
+    diagnosis.description += unavailable_nodes_note(state, job, *latest);
     return diagnosis;
 }
 

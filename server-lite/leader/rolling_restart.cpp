@@ -157,6 +157,10 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     request.last = mono;
     // The entry may date from an earlier change, whose wait a crash of the task has ended.
     const int64_t waited = std::min(mono - request.first, caller_waited > 0 ? caller_waited : INT64_MAX);
+    // Only a running task asks, so its request has overtaken the report that says whether it serves.
+    if (by_template && record.brief.client_status == model::kAllocClientPending &&
+        waited < model::template_deadline(group))
+        return {.held_by = record.alloc->id(), .reason = "its start has not been reported yet"};
     // An unproven allocation's restart uses no budget, but it must not seem to serve until that is reported.
     std::set<std::string_view> about_to_restart;
     for (const auto& [id, turn] : turns_)

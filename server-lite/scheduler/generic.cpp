@@ -57,7 +57,7 @@ class Placements {
     void run(std::vector<PlaceWish> wishes) {
         // A replica that a drain has left without a node must not take that of one which is being replaced.
         std::ranges::stable_partition(wishes, [this](const PlaceWish& wish) {
-            return !wish.previous || !is_stranded(work_.state, *wish.previous);
+            return !wish.previous || !is_drained_without_room(work_.state, *wish.previous);
         });
         // What keeps the job as it is goes first, then what makes room for itself, before others take the
         // room.
@@ -86,7 +86,7 @@ class Placements {
                 continue;
             }
             const bool moved =
-                wish.previous && !is_stranded(work_.state, *wish.previous) &&
+                wish.previous && !is_drained_without_room(work_.state, *wish.previous) &&
                 (wish.previous->alloc->desired_transition().migrate() || awaits_surge(*wish.previous->alloc));
             const bool updated = makes_room(wish) && !wish.reschedule;
             if (place(wish))
@@ -152,7 +152,7 @@ class Placements {
     std::set<std::string> kept_for_failed_replicas(const PlaceWish& wish) const {
         std::set<std::string> nodes;
         if (work_.job->type() != model::kJobTypeService || !wish.previous || !wish.group->gang().empty() ||
-            !is_stranded(work_.state, *wish.previous))
+            !is_drained_without_room(work_.state, *wish.previous))
             return nodes;
         for (const auto& record : replicas_at_risk(work_.state, Jobs::key(*work_.job)))
             if (is_failed_replica(*record) && record->alloc.task_group() == wish.group->name() &&

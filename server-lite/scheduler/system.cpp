@@ -359,6 +359,12 @@ bool reopens_run(Work& work) {
     return true;
 }
 
+model::AllocationMetric obstacles_on_all_nodes(Work& work, const model::TaskGroup& group) {
+    model::AllocationMetric metric;
+    work.placer->select({&group, {}, "", ""}, metric);
+    return metric;
+}
+
 // True when nothing is left to do for the group. Adds what is to be updated where it is.
 bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallback& fallback,
               const model::TaskGroup& group, const AllocSet& allocs, std::vector<AllocPtr>& in_place) {
@@ -416,10 +422,13 @@ bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallb
         work.notes.push_back(fmt::format(
             "The run had ended. Group {:?} starts on the nodes that have no result.", group.name()));
     // Nodes that never suit are no failure, as long as some node runs the group or has finished it.
-    if (unfit && desired.place() == 0 && served.empty() && desired.ignore() == 0) {
-        model::AllocationMetric filtered;
-        work.placer->select({&group, {}, "", ""}, filtered);
-        add_failure(work, group.name(), std::move(filtered));
+    if (unfit && desired.place() == 0 && served.empty() && desired.ignore() == 0)
+        add_failure(work, group.name(), obstacles_on_all_nodes(work, group));
+    if (const auto failed = work.failed.find(group.name());
+        sorted.matches_no_node && failed != work.failed.end()) {
+        const auto further_failures = failed->second.coalesced_failures();
+        failed->second = obstacles_on_all_nodes(work, group);  // a replacement looks only at its own node
+        failed->second.set_coalesced_failures(further_failures);
     }
 
     const auto changed = placed + static_cast<int64_t>(sorted.in_place.size() + sorted.replace.size());

@@ -28,7 +28,7 @@ bool stays_on_node(const model::Allocation& alloc) {
     return !model::terminal(alloc) && !alloc.desired_transition().migrate();
 }
 
-bool is_stranded(const State& state, const AllocRecord& record) {
+bool is_drained_without_room(const State& state, const AllocRecord& record) {
     if (!record.brief.client_terminal || record.brief.stop_reason != model::STOP_MIGRATING) return false;
     const auto node = state.node(record.brief.node_id);
     return record.alloc->next_allocation().empty() && (!node || !node_ready(*node));

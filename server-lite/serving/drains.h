@@ -13,7 +13,7 @@ bool drains_last(const AllocRecord& record);
 // Returns true if the allocation has neither been stopped nor told to migrate.
 bool stays_on_node(const model::Allocation& alloc);
 // Returns true if a drain has stopped the allocation, and its replacement has found no other node.
-bool is_stranded(const State& state, const AllocRecord& record);
+bool is_drained_without_room(const State& state, const AllocRecord& record);
 
 // Returns true if the allocation has a device that its node asks services to leave.
 bool has_evacuated_device(const State& state, const AllocRecord& record);

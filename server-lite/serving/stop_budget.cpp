@@ -74,7 +74,7 @@ bool lacks_proof_of_health(const AllocRecord& record) {
 std::string describe(const StopRefusal& refusal) {
     const auto& alloc = refusal.awaited.record->brief;
     if (refusal.cause == StopRefusal::LastServing) return "no other allocation is serving reliably";
-    if (refusal.cause == StopRefusal::Stranded)
+    if (refusal.cause == StopRefusal::AwaitsDrainedNode)
         return fmt::format(
             "it would stop the last serving allocation until drained node {:?} is eligible again",
             refusal.awaited.record->alloc->node_name());
@@ -143,7 +143,7 @@ void StopBudget::add(const ServiceReplica& replica, const model::TaskGroup& grou
     const bool is_added =
         !serving && record.alloc->previous_allocation().empty() && served_until(state_, replica.record) == 0;
     if (operation_.kind == StopOperation::Restart && is_added) return;
-    if (operation_.kind != StopOperation::Drain && is_stranded(state_, record)) return;
+    if (operation_.kind != StopOperation::Drain && is_drained_without_room(state_, record)) return;
     if (untried || (!steady && served_until(state_, replica.record) >= operation_.began))
         unavailable_.insert(id);
 }
@@ -241,10 +241,10 @@ std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
     const auto& peers = proven_.contains(id) ? proven_ : intact_.contains(id) ? intact_ : serving_;
     if (!keeps_one_ || own->second.extra || others_in(peers) > 0) return {};
     const auto has_node = [&](const auto& other) {
-        return other.first != id && !is_stranded(state_, *other.second.record);
+        return other.first != id && !is_drained_without_room(state_, *other.second.record);
     };
     const bool awaits_node = replicas_.size() > 1 && std::ranges::none_of(replicas_, has_node);
-    return refuse(awaits_node ? StopRefusal::Stranded : StopRefusal::LastServing);
+    return refuse(awaits_node ? StopRefusal::AwaitsDrainedNode : StopRefusal::LastServing);
 }
 
 void StopBudget::take(const AllocRecord& record) {

@@ -17,7 +17,7 @@ struct StopOperation {
 
 // Why a replica must keep running.
 struct StopRefusal {
-    enum Cause { BudgetUsed, LastServing, Stranded, Unhealthy };
+    enum Cause { BudgetUsed, LastServing, AwaitsDrainedNode, Unhealthy };
     Cause cause;
     ServiceReplica awaited;  // the replica itself if no other has been placed
 };

@@ -203,8 +203,8 @@ Result<std::string> EvalMonitor::await_dependencies(const model::Evaluation& eva
 // allocations have failed.
 bool EvalMonitor::leaves_service_dead(const model::Evaluation& eval) {
     const auto command = in_.command().name;
-    if ((command != "job run" && command != "job start") || eval.type() != model::kJobTypeService ||
-        !seen_.allocs.empty() || seen_.not_placed)
+    const bool should_start = command == "job run" || command == "job start" || command == "job scale";
+    if (!should_start || eval.type() != model::kJobTypeService || !seen_.allocs.empty() || seen_.not_placed)
         return false;
     const auto jobs = get_list<model::JobListStub>(
         client_, "/v1/jobs",

@@ -317,8 +317,8 @@ class Reconciler {
             return runs_this_version(*one.second) && one.second->brief.healthy.value_or(false);
         };
         if (std::ranges::none_of(s.keep, is_proof)) return 0;
-        return std::ranges::count_if(s.missed,
-                                     [&](const auto& one) { return is_stranded(in_.state, *one.second); });
+        return std::ranges::count_if(
+            s.missed, [&](const auto& one) { return is_drained_without_room(in_.state, *one.second); });
     }
 
     // Scaling during an update adds replicas of the good version, until the new tasks have been healthy.

@@ -117,6 +117,7 @@ class Waits(unittest.TestCase):
             done = self.server.cli("job", "run", "-", stdin=file, ok=False)
             self.assertEqual(done.returncode, 1, done.stdout)
         self.assertIn("drover job restart dead", done.stderr)
+        self.assertIn("Nothing was started", self.server.cli("job", "scale", "dead", "1", ok=False).stderr)
         self.assertIn("unhealthy", self.server.cli("job", "restart", "dead", ok=False).stderr)
         self.set_value("dead", "good")
         self.server.cli("job", "restart", "dead")

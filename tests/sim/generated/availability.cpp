@@ -53,7 +53,7 @@ std::map<std::string, ReplicaHistory> other_replicas(const Ledger& ledger, const
 }
 
 // Returns true if a drain has stopped the replica, and the servers have found no node for it.
-bool is_stranded(const Ledger& ledger, const std::string& slot) {
+bool is_drained_without_room(const Ledger& ledger, const std::string& slot) {
     const Attempt* last = nullptr;
     for (const auto& [id, one] : ledger.attempts)
         if (one.slot == slot && (!last || one.placed_at > last->placed_at)) last = &one;
@@ -195,7 +195,7 @@ void check_voluntary_stop(Ledger& ledger, const model::Job& job, Attempt& attemp
     for (const auto& [slot, replica] : other_replicas(ledger, attempt, group->count(), now)) {
         serving += replica.may_serve;
         down += !replica.may_serve && replica.served_until >= began &&
-                (kind == StopKind::Drain || !is_stranded(ledger, slot));
+                (kind == StopKind::Drain || !is_drained_without_room(ledger, slot));
     }
     if (job.type() == model::kJobTypeService || !ledger.nodes_have_left)
         ledger.check("stops share a budget", down <= group->update().max_parallel(), describe(attempt));

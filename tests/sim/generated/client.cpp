@@ -59,12 +59,16 @@ void Client::set_check(Attempt& attempt, bool passes) {
 void Client::signal_process(Attempt& attempt, Process& process, int64_t kill_timeout) {
     if (!process.running) return;
     attempt.stop_allowed |= serves_at_lost_address(node_, attempt.alloc->job(), *attempt.alloc);
+    const auto undoes_attempt = [&](const auto& deployment) {
+        const bool rejects_canary = attempt.canary && deployment->status() == model::kDeploymentFailed;
+        return deployment->modify_index() > attempt.first_version &&
+               (rejects_canary || deployment->status_description().contains(" - rolling back"));
+    };
     if (const auto state = servers_.state())
-        for (const auto& one : state->job_deployments(namespace_of(attempt.job_id), attempt.job_id))
-            attempt.rolled_back |= one->modify_index() > attempt.first_version &&
-                                   one->status_description().contains(" - rolling back");
+        attempt.rolled_back |= std::ranges::any_of(
+            state->job_deployments(namespace_of(attempt.job_id), attempt.job_id), undoes_attempt);
     else
-        attempt.rolled_back |= attempt.group().update().auto_revert();
+        attempt.rolled_back |= attempt.canary || attempt.group().update().auto_revert();
     ledger.signal(attempt, process);
     exit_process(attempt, process, kill_timeout, 137);
     exit_process(attempt, process, task_setting(attempt, process, "STOPS_IN") * kSecond,

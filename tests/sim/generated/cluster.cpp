@@ -4,6 +4,7 @@
 #include "model/feature_level.h"
 #include "model/node_instance.h"
 #include "proto/cluster/namespaces.pb.h"
+#include "proto/cluster/queue.pb.h"
 #include "proto/cluster/volumes.pb.h"
 #include "server-lite/testing/testing.h"
 #include "simulator/machine.h"
@@ -146,6 +147,18 @@ bool has_eval(const State& state, const model::Job& job, std::string_view status
                                [&](const EvalPtr& eval) { return eval->status() == status; });
 }
 
+namespace {
+
+void print_queue(Cluster& cluster) {
+    cluster::QueueRequest request;
+    complete_request(request);
+    request.mutable_query()->set_namespace_("*");
+    if (const auto listed = cluster.servers->call_sync<cluster::QueueResponse>("Queue.List", request))
+        for (const auto& job : listed->queue().jobs()) fmt::print("queue: {}\n", job.ShortDebugString());
+}
+
+}  // namespace
+
 Verdict run_scenario(const Scenario& scenario, Coverage& coverage, bool trace) {
     Cluster cluster(scenario.front(), coverage, trace);
     User user(cluster);
@@ -164,6 +177,7 @@ Verdict run_scenario(const Scenario& scenario, Coverage& coverage, bool trace) {
         cluster.observer.observe();
     }
     if (cluster.ledger.violation().empty()) check_convergence(cluster, user);
+    if (trace && !cluster.ledger.violation().empty()) print_queue(cluster);
     return {cluster.ledger.violation(), cluster.ledger.digest()};
 }
 

@@ -333,6 +333,10 @@ void GpuChecks::check_victim_order(const GpuView& after, const Unit& victim, con
     const bool is_first_choice = victim.kind == Unit::Kind::Requeueable && victim.team() != claimant.team();
     const bool avoids_nodes = claimant.allocs[0]->alloc->has_reschedule_tracker();
     if (is_first_choice || !request || request->total_gpus() != 1 || avoids_nodes) return;
+    // The plan's other replicas can use up the team's limit, under which only its own work makes room.
+    const int64_t used = after.count_gpus([&](const Unit& unit) { return unit.team() == claimant.team(); });
+    if (victim.team() == claimant.team() && used + std::ssize(victim.gpus) > after.quota(victim.team()).limit)
+        return;
     const auto is_spared = [&](const Unit& unit) {
         return unit.kind == Unit::Kind::Requeueable && unit.team() != claimant.team() &&
                after.unit_of(unit.allocs[0]->brief.id);
@@ -383,7 +387,12 @@ void GpuChecks::check_overtaking(const GpuView& after, const GpuRequest& request
     }
     // A job holds its own team's guarantee only once it waits for no other team.
     const auto may_be_ahead = [&](const auto& one) {
-        return one.second->namespace_() != team && one.second->priority() >= job.priority();
+        const auto& other = *one.second;
+        // A service ignores batch reservations, and the replacement of a replica precedes new services too.
+        const bool goes_first =
+            other.type() == model::kJobTypeService &&
+            (!request.is_service() || !after.state->job_allocs(other.namespace_(), other.id()).empty());
+        return other.namespace_() != team && (other.priority() >= job.priority() || goes_first);
     };
     // Only a covered job can reclaim a GPU from a borrower. Others wait for that borrower's team.
     const auto is_own_or_borrows = [&](const Unit& unit) {

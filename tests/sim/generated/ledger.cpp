@@ -267,10 +267,6 @@ void Ledger::check_disk(const Attempt& attempt) {
         if (at->second.canary) return;
     const auto& intent = intents[attempt.job_id];
     const auto& last_disk = last->group().ephemeral_disk();
-    const bool had_duplicate = attempt.group().disconnect().lost_after() > 0 &&
-                               std::ranges::any_of(attempts, [&](const auto& other) {
-                                   return other.second.slot == attempt.slot && other.second.unreachable;
-                               });
     check("sticky data",
           attempt.inherited_disk ||
               excuses(
@@ -278,8 +274,7 @@ void Ledger::check_disk(const Attempt& attempt) {
                    {"disk: given up", last->released || last->runs()},
                    {"disk: was not sticky", last->unreachable && !last_disk.sticky() && !last_disk.migrate()},
                    {"disk: other node", last->node != attempt.node && !disk.migrate()},
-                   {"disk: old node failed", last->node != attempt.node && last->node_failed},
-                   {"disk: duplicate", had_duplicate}}),
+                   {"disk: old node failed", last->node != attempt.node && last->node_failed}}),
           describe(attempt) + " lacks the disk of " + describe(*last));
 }
 
@@ -325,7 +320,7 @@ bool Ledger::has_cause_to_stop(const Attempt& attempt) {
         {"stop: preemption", attempt.alloc->desired_status() == model::kAllocDesiredEvict},
         {"stop: shutdown", attempt.met_shutdown},
         {"stop: unreachable", attempt.unreachable || stops_itself},
-        {"stop: canary", attempt.canary},
+        {"stop: surplus canary", attempt.canary && attempt.index >= group.count()},
         {"stop: rollback", attempt.rolled_back},
         {"stop: duplicate", has_duplicate},
         {"stop: gang resized", !group.gang().empty() && intent.stop.granted_after(attempt.first_version)},

@@ -26,6 +26,19 @@ int64_t plain_service_memory(const model::Job& job) {
     return plain ? resources.memory_mb() + int64_t{10} * group.tasks_size() : 0;
 }
 
+// Returns true if the job has had an allocation on a node that has not reported since the restore. New
+// servers do not wait for a node that the snapshot lacks or shows as unreachable.
+bool lacks_report_since_restore(const Ledger& ledger, const State& state, const model::Job& job) {
+    return state.restored != 0 && std::ranges::any_of(ledger.attempts, [&](const auto& entry) {
+               const auto& attempt = entry.second;
+               if (attempt.job_id != job.id() || !attempt.alloc || !attempt.abandoned ||
+                   state.alloc(attempt.id))
+                   return false;
+               const auto node = state.node(attempt.alloc->node_id());
+               return !node || node->restore().reported_index() != state.restored;
+           });
+}
+
 void check_deployment(Ledger& ledger, const State& state, const model::Job& job) {
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (!deployment || deployment->status() != model::kDeploymentSuccessful ||
@@ -221,7 +234,8 @@ void Observer::observe_run(const State& state, const model::Job& job) {
         if (seen.status == status) return false;
         ledger.note(fmt::format("    run: {} is {}", name, status));
         // Until the nodes have reported, an outcome is only what the restored snapshot knew.
-        seen = {status, waits_for_nodes(state) ? state.restored - 1 : state.index};
+        const bool is_provisional = waits_for_nodes(state) || lacks_report_since_restore(ledger, state, job);
+        seen = {status, is_provisional ? state.restored - 1 : state.index};
         return model::is_outcome(status);
     };
     track(job.id(), run.status(), [&](uint64_t since) { return intent.reopen.granted_after(since); });

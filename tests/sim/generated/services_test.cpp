@@ -249,6 +249,29 @@ TEST_F(Services, ASystemUpdateThatMatchesNoNodeFailsAndStopsNothing) {
     EXPECT_EQ(deployment(), "failed");
 }
 
+TEST_F(Services, ASystemUpdateThatMatchesNoNodeCountsAllExcludedNodes) {
+    play("cluster nodes=3\nrun job=a type=system parallel=1\nwait s=30");
+    cluster::JobPlanRequest request;
+    *request.mutable_job() = *job();
+    auto& mistake = *request.mutable_job()->add_constraints();
+    mistake.set_l_target("${meta.absent}");
+    mistake.set_operand("is_set");
+    const auto plan = cluster_->servers->call_sync<cluster::JobPlanResponse>("Job.Plan", request).value();
+    EXPECT_EQ(plan.failed_tg_allocs().at("g").nodes_filtered(), 3);
+}
+
+TEST_F(Services, HealthSaysThatTheOnlySuitableNodeIsDown) {
+    play("cluster nodes=3\ncordon node=0\ncordon node=2\nrun job=a type=service\nwait s=30\nundrain node=0");
+    cluster::JobRegisterRequest request;
+    auto& constraint = *(*request.mutable_job() = *job()).add_constraints();
+    constraint.set_l_target("${node.unique.name}");
+    constraint.set_operand("=");
+    constraint.set_r_target("n1");
+    ASSERT_TRUE(cluster_->call("Job.Register", request));
+    play("wait s=30\npower-off node=1\npower-off node=2\nwait s=90");
+    EXPECT_PRED_FORMAT2(IsSubstring, "1 suitable node is down or disconnected", problems());
+}
+
 TEST_F(Services, AHealthySystemUpdateLeavesANodeThatLacksItsVolume) {
     play("cluster nodes=2\nrun job=a type=system parallel=1\nwait s=30");
     cluster::VolumeDeleteRequest request;
