@@ -235,7 +235,9 @@ Claim QuotaHeadroom::claim(const QuotaDemand& demand,
             return guarantee.of(use) + demand.of(guarantee, use) + held <= guarantee.amount;
         };
         if (excess + held > 0 && !(has_service_claims() && fits_beside(service_use()))) return {};
-        out.push_back({guarantee, excess});
+        // A share counts as a GPU of its own, since what is left of the quota's GPUs may be another person's,
+        // or may only be free because its victim has left.
+        out.push_back({guarantee, excess - wanted + demand.of(guarantee)});
     }
     return out;
 }

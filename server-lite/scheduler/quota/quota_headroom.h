@@ -17,8 +17,8 @@ namespace drover::server {
 // A guaranteed resource that a request needs.
 struct ClaimedResource {
     QuotaDimension dimension;
-    // By how much the quota exceeds the guarantee with the request. It is positive only for a service, which
-    // takes over a part of the guarantee from the quota's batch work.
+    // By how much the quota exceeds the guarantee with the request. A service takes over that part
+    // of the guarantee from the quota's batch work.
     int64_t excess = 0;
 };
 using Claim = std::vector<ClaimedResource>;  // empty if the guarantee does not cover the request

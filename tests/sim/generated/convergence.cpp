@@ -106,9 +106,9 @@ bool may_delay_reclaim(const State& state, const Attempt& attempt, int64_t now) 
 }
 
 // Returns true if another replica may leave its GPU or address once this one is healthy.
-bool may_delay_evacuation(Cluster& cluster, const AllocRecord& record) {
+bool may_delay_evacuation(Cluster& cluster, const AllocRecord& record, const Attempt& attempt) {
     return !cluster.ledger.evacuated_at.empty() && !record.brief.healthy &&
-           cluster.world.unix_now() < record.brief.create_time + kMinute;
+           cluster.world.unix_now() < attempt.processes.front().started_at + kMinute;
 }
 
 // Returns what has not reached its final state yet, or an empty string.
@@ -135,7 +135,7 @@ std::string unsettled(Cluster& cluster) {
         if (active && attempt.fails_check()) return describe(attempt) + " is warming up";
         if (active && may_delay_reclaim(*state, attempt, cluster.world.unix_now()))
             return describe(attempt) + " is within its minimum run time";
-        if (active && may_delay_evacuation(cluster, *record))
+        if (active && may_delay_evacuation(cluster, *record, attempt))
             return describe(attempt) + " is not healthy yet";
     }
     std::string found;
