@@ -51,7 +51,15 @@ void StateWriter::record_results(const model::Job& job, const AttemptChanges& ch
 
     std::map<std::pair<std::string, int64_t>, std::vector<AllocPtr>> attempts;  // of the indexes to decide
     bool has_several = false;
-    for (const auto& changed : changes.changed) {
+    auto undecided = changes.changed;
+    // A sysbatch run that starts on further nodes takes up the successes that were reported after its end.
+    if (!known->outcome().empty() && job.type() == model::kJobTypeSysBatch && has(s_, Feature::NodeFaults))
+        std::ranges::copy_if(s_.job_allocs(job.namespace_(), job.id()), std::back_inserter(undecided),
+                             [](const AllocPtr& one) {
+                                 return one->brief.client_terminal &&
+                                        attempt_outcome(*one) == model::kRunSucceeded;
+                             });
+    for (const auto& changed : undecided) {
         const auto record = s_.alloc(changed->brief.id);
         if (!counts(record)) continue;
         const auto number = results.at(record->alloc.task_group(), results.index_of(*record)).attempts();

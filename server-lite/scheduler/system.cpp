@@ -6,6 +6,7 @@
 #include "model/implied.h"
 #include "model/interruption.h"
 #include "model/job_compare.h"
+#include "model/runs.h"
 #include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/runs/attempts.h"
@@ -320,7 +321,12 @@ bool has_finished(const Work& work, const RunResults& results, const model::Task
     const auto& outcome = results.at(group.name(), results.index_of_node(group.name(), node_id)).outcome();
     if (outcome.empty())
         return previous && !model::allows_requeue(group) && is_interrupted(work.state, *work.job, *previous);
-    return !is_requeued(outcome, group) || (previous && rules_out_its_node(*previous));
+    if (!is_requeued(outcome, group)) return true;
+    // The result of a run that had already ended does not show a late success.
+    const bool has_succeeded = previous && has_outcome(work) && previous->brief.client_terminal &&
+                               attempt_outcome(*previous) == model::kRunSucceeded &&
+                               is_of_run(work.state, *work.job, *previous);
+    return has_succeeded || (previous && rules_out_its_node(*previous));
 }
 
 // Returns true if a system job's allocation has failed by itself in the current version.

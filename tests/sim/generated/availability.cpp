@@ -253,6 +253,7 @@ void check_availability(Ledger& ledger, const State& state, const AllocRecord* b
     auto& attempt = ledger.attempt(*after.alloc, *after.job);
     attempt.was_healthy = after.brief.healthy.value_or(false);
     attempt.has_been_healthy |= attempt.was_healthy;
+    attempt.stopped_as_duplicate = after.brief.stop_reason == model::STOP_DUPLICATE;
     attempt.drained = after.brief.stop_reason == model::STOP_MIGRATING;
     if (before && !before->brief.server_terminal && after.brief.server_terminal) {
         check_duplicate(ledger, state, after);

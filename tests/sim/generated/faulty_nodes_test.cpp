@@ -98,6 +98,13 @@ TEST_F(FaultyNode, AGangIsRetriedOnAnotherNode) {
     EXPECT_EQ(count("succeeded"), 2);
 }
 
+TEST_F(FaultyNode, ASysbatchRunThatStartsOnAFurtherNodeCountsALateSuccess) {
+    play("cluster nodes=2\ncordon node=1\nrun job=a type=sysbatch\nwait s=20\npartition node=0\nwait s=50");
+    play("reconnect node=0\nundrain node=1\nwait s=10\nevaluate job=a\nwait s=40");
+    EXPECT_EQ(cluster_->ledger.attempts.size(), 2);
+    EXPECT_EQ(cluster_->state()->summary("default", "a")->outcome(), "succeeded");
+}
+
 TEST_F(FaultyNode, ARunThatAwaitsItsRetryIsQueuedAndHasNotFailed) {
     play("cluster\nbreak-node node=0\nrun job=a reschedules=1\nwait s=8");
     EXPECT_TRUE(queue_reason().starts_with("delay: it runs again at ")) << queue_reason();

@@ -79,12 +79,14 @@ bool Permits::cover(const Attempt& attempt) const {
 void Ledger::note(const std::string& event) {
     const auto line = fmt::format("{:9.3f} {}\n", static_cast<double>(world_.mono_now()) / kSecond, event);
     digest_ = digest_ * 31 + std::hash<std::string>()(line);
-    if (trace_ && violation_.empty()) fmt::print("{}", line);
+    if (trace_) fmt::print("{}", line);
 }
 
 void Ledger::check(const std::string& invariant, bool holds, const std::string& detail) {
     count("invariant " + invariant);
-    if (!holds && violation_.empty()) violation_ = invariant + ": " + detail;
+    if (holds || !violation_.empty()) return;
+    violation_ = invariant + ": " + detail;
+    if (trace_) fmt::print("violated: {}\n", violation_);
 }
 
 bool Ledger::excuses(std::initializer_list<Exception> exceptions) {
@@ -258,6 +260,10 @@ void Ledger::check_gang_files(const Attempt& attempt, const Attempt& last) {
 
 void Ledger::check_disk(const Attempt& attempt) {
     const auto* last = std::exchange(last_started_[attempt.slot], &attempt);
+    // Of two duplicates, the one that was kept hands on its disk.
+    if (const auto kept = attempts.find(attempt.previous);
+        last && last->stopped_as_duplicate && kept != attempts.end() && !kept->second.processes.empty())
+        last = &kept->second;
     const auto& disk = attempt.group().ephemeral_disk();
     if (last && !disk.sticky() && !disk.migrate()) check_gang_files(attempt, *last);
     if (!last || !(disk.sticky() || disk.migrate()) || attempt.canary || last->canary) return;

@@ -31,6 +31,7 @@ struct Attempt {
     uint64_t first_version = 0;  // JobModifyIndex
     int64_t placed_at = 0;
     bool canary = false;
+    bool stopped_as_duplicate = false;
     bool surges = false;  // a drain starts its replacement first
     bool drained = false;
     bool rolled_back = false;  // a failed deployment has reverted its job or rejected it as a canary
