@@ -72,13 +72,14 @@ GangEnd gang_end(const Work& work, const Reconciled& wanted, const model::GangPo
     // A gang that recovers together and holds nothing is requeued. Other gangs keep their deadline.
     const bool incomplete =
         policy.recovery() != model::kRecoveryTogether && awaits_gang_member(work, wanted, policy.name());
+    const int64_t now = std::max(work.now, work.eval.wait_until());  // a timer can fire slightly early
     for (const auto& record : allocs) {
         const auto& alloc = *record->alloc;
         const int64_t deadline = alloc.gang().deadline();
         if (deadline == 0 || !is_of_run(work.state, *work.job, *record)) continue;
         const bool unfinished = !record->brief.server_terminal && (incomplete || holds_resources(*record));
         if (timed_out(*record) || model::stop_reason(alloc) == model::STOP_GANG_TIMED_OUT ||
-            (unfinished && deadline - work.now <= kRescheduleWindow))
+            (unfinished && deadline <= now))
             return GangEnd::TimedOut;
     }
     return GangEnd::None;

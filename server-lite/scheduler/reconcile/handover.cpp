@@ -270,7 +270,7 @@ void link_stopping_copies(const State& state, int64_t now, cmd::Plan& plan) {
 
 bool needed_for_handover(const State& state, const AllocRecord& record) {
     const auto* last = unstarted_chain_end(state, record);
-    if (!last || last == &record) return false;
+    if (!last || last == &record || (last->job && is_leftover(record, *last->job))) return false;
     if (!may_take_disk(*last)) return !last->brief.terminal() && !has_started_task(record);
     return !last->brief.terminal() || expects_replacement(state, *last);
 }
