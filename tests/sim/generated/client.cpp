@@ -60,7 +60,8 @@ void Client::signal_process(Attempt& attempt, Process& process, int64_t kill_tim
     if (!process.running) return;
     attempt.stop_allowed |= serves_at_lost_address(node_, attempt.alloc->job(), *attempt.alloc);
     const auto undoes_attempt = [&](const auto& deployment) {
-        const bool rejects_canary = attempt.canary && deployment->status() == model::kDeploymentFailed;
+        const bool rejects_canary = attempt.canary && (deployment->status() == model::kDeploymentFailed ||
+                                                       deployment->status() == model::kDeploymentCancelled);
         return deployment->modify_index() > attempt.first_version &&
                (rejects_canary || deployment->status_description().contains(" - rolling back"));
     };

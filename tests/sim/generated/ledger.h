@@ -34,7 +34,7 @@ struct Attempt {
     bool stopped_as_duplicate = false;
     bool surges = false;  // a drain starts its replacement first
     bool drained = false;
-    bool rolled_back = false;  // a failed deployment has reverted its job or rejected it as a canary
+    bool rolled_back = false;  // its job was reverted, or it is a canary whose deployment was given up
     int64_t check_failed_at = 0, check_passed_at = 0;  // its service's check fails while the first is later
     bool check_broken = false;
     bool check_warns = false;  // that failure is only a warning, for which `passing_only` hides the service
