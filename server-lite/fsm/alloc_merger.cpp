@@ -232,10 +232,14 @@ void AllocMerger::end_predecessors(const model::Job& job, const model::Allocatio
                            });
     const bool may_have_finished = model::runs_to_completion(job.type());
     if (may_have_finished && !has_claim) return;
+    // A successor that has not started may be waiting for its predecessor's poststop tasks.
+    const bool may_be_waiting =
+        has(w_.state(), Feature::KeptEndings) && seen.client_status() == model::kAllocClientPending;
     for (const auto& id : slot_of(job, seen)) {
         const auto record = w_.state().alloc(id);
         const auto node = w_.state().node(record->brief.node_id);
-        const bool missing = node && node->restore().awaited() && node->id() != seen.node_id();
+        const bool missing =
+            node && node->restore().awaited() && node->id() != seen.node_id() && !may_be_waiting;
         if (record->brief.create_index >= seen.create_index()) continue;
         if (!may_have_finished && (missing || record->brief.client_terminal))
             stop(record, model::STOP_REPLACED_SINCE_SNAPSHOT, model::kAllocClientComplete);
