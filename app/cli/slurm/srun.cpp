@@ -65,7 +65,7 @@ Result<int> submit_step(Call& call) {
     spec.command = inner_command(call, {"relative"});
     spec.tty = call.options.has("pty");
     spec.session = spec.tty || (!call.options.has("input") && has_piped_input());
-    InterruptHandler interrupt(call.io, job.client, spec.id);
+    InterruptHandler interrupt(call.io, job.client, spec.id, InterruptHandler::OnTermination::Cancel);
     const auto registered = register_run(call.io, job.client, spec, job.ns);
     interrupt.set_registered(registered.has_value());
     if (!registered) return registered.error();

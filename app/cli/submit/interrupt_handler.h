@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cancels a run at the first SIGINT. A second one ends the process at once.
+// Cancels a run at the first SIGINT, and for srun also at SIGTERM. A further SIGINT ends the process at once.
 #pragma once
 #include <signal.h>
 
@@ -15,8 +15,11 @@ namespace drover::cli {
 
 class InterruptHandler {
  public:
-    // Must be called before any other thread starts, so that they all inherit the blocked signal.
-    InterruptHandler(const Streams& io, const api::Client& client, std::string job_id);
+    enum class OnTermination { Detach, Cancel };  // at SIGTERM, or if the output's reader has gone
+
+    // Must be called before any other thread starts, so that they all inherit the blocked signals.
+    InterruptHandler(const Streams& io, const api::Client& client, std::string job_id,
+                     OnTermination on_termination = OnTermination::Detach);
     // Raises the signal again if there was one, so that a calling script stops too.
     ~InterruptHandler();
     InterruptHandler(const InterruptHandler&) = delete;
@@ -24,11 +27,13 @@ class InterruptHandler {
 
     // Must be called once. A cancellation waits for it, so that it cannot overtake the registration.
     void set_registered(bool exists) { registered_.set_value(exists); }
-    // If SIGINT has arrived, waits until the run has been cancelled. Thread-safe.
-    void await_cancellation() const;
+    // Waits until the run has been cancelled, if that is due. Thread-safe.
+    void handle_closed_output() const;
 
  private:
     enum class Phase { Listening, Cancelling, Cancelled };
+    bool has_pending_signal() const;
+    void await_cancellation() const;
     void handle(std::future<bool>& registered);
 
     const Streams& io_;
@@ -36,6 +41,7 @@ class InterruptHandler {
     const std::string job_id_;
     sigset_t signals_{};
     std::promise<bool> registered_;
+    int received_ = 0;  // the signal that began the cancellation
     std::atomic<bool> stopped_ = false;
     std::atomic<Phase> phase_ = Phase::Listening;
     std::thread thread_;

@@ -144,7 +144,7 @@ int stay_attached(Streams& io, api::Client& client, const RunSpec& spec, const I
     Streams output = io;
     output.out = [&](std::string_view text) {
         if (write_all(STDOUT_FILENO, text)) return;
-        interrupt.await_cancellation();
+        interrupt.handle_closed_output();
         io.out(text);
     };
     const auto follow = [&]() -> Status {

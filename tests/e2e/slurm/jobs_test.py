@@ -104,6 +104,13 @@ class Jobs(unittest.TestCase):
         self.assertIn("they were stopped", self.shell(f"drover submit -name led -nodes 2 {script.replace('6', '60')}"))
         self.assertRegex(self.shell("drover runs led"), r"= succeeded(?s:.*)1 succeeded, 1 cancelled")
 
+    def test_srun_cancels_its_job_at_sigterm_or_a_closed_output(self) -> None:
+        self.shell("""timeout 80 srun -J terminated sh train &
+                      until [ -e 0.0 ]; do sleep 0.1; done; kill $!; wait
+                      srun -J unread sh -c 'while echo line; do sleep 0.1; done' | head -1""")
+        for name in ("terminated", "unread"):
+            wait_for(name, lambda name=name: "CANCELLED" in self.shell(f"sacct -nX -o State --name {name}"))
+
     def test_a_forwarded_port(self) -> None:
         self.shell("drover submit -port 8888 sh -c 'exec python3 -m http.server -b 127.0.0.1 $PORT' &\n"
                    "until curl -sfo copy 127.0.0.1:8888/train; do sleep 0.2; done; drover job cancel -mine; wait")
