@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/image_tasks.h"
+#include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/admission/limits.h"
 #include "server-lite/runs/runs.h"
@@ -60,6 +61,15 @@ Status check_time_limits(const model::Namespace& ns, const model::Job& job) {
                 "most {}: lower it, or ask an operator to raise max_time_limit",
                 group.name(), format_duration(group.max_run_duration()), ns.name(), format_duration(most));
     return {};
+}
+
+// An image can contain setuid programs.
+void block_setuid(model::Task& task) {
+    if (model::takes_docker_config(task.driver()) && !task.config().fields().contains("security_opt"))
+        (*task.mutable_config()->mutable_fields())["security_opt"]
+            .mutable_list_value()
+            ->add_values()
+            ->set_string_value(std::string(kNoNewPrivileges));
 }
 
 // Returns a driver option with which the task could act as another user, or an empty string.
@@ -121,6 +131,43 @@ Status check_users(const model::Namespace& ns, const std::string& submitter, boo
                 return make_error(Code::PermissionDenied, "Permission denied: task {:?} of group {:?} {}",
                                   task.name(), group.name(), allowed.error().message());
     return {};
+}
+
+// Where tokens map to Unix users, only a token that may choose any user can leave a run to its owner's.
+bool may_adjust_for_owner(const State& state, const Caller& caller, const model::Job& stored) {
+    const bool is_owner = !caller.workload && stored.submitter() == submitter_of(state, caller);
+    if (!is_run(stored) || stored.submitter().empty() || is_owner) return false;
+    const auto ns = state.namespaces.get(stored.namespace_());
+    return !ns || ns->runs().users().empty() ||
+           (caller.rights.management() && !mapped_user(*ns, submitter_of(state, caller)));
+}
+
+// Fills in what admission added to the stored version, and its job file therefore lacks.
+model::Job with_owner_of(const model::Job& stored, model::Job job) {
+    job.set_submitter(stored.submitter());
+    job.clear_private_environment();
+    if (stored.has_private_environment()) *job.mutable_private_environment() = stored.private_environment();
+    for (auto& group : *job.mutable_task_groups()) {
+        const auto* stored_group = model::find_group(stored, group.name());
+        for (auto& task : *group.mutable_tasks()) {
+            const auto* before = stored_group ? model::find_task(*stored_group, task.name()) : nullptr;
+            if (!before || before->user().empty()) continue;
+            if (task.user().empty()) task.set_user(before->user());
+            if (before->config().fields().contains("security_opt")) block_setuid(task);
+        }
+    }
+    return job;
+}
+
+// Returns true if the versions differ at most in their time limits, their priority and being stopped.
+bool is_adjustment(model::Job before, model::Job after) {
+    for (auto* job : {&before, &after}) {
+        job->clear_stop();
+        job->clear_priority();
+        job->clear_dispatch_idempotency_token();  // empty in a submitted job, and absent in a reverted one
+        for (auto& group : *job->mutable_task_groups()) group.clear_max_run_duration();
+    }
+    return !model::spec_changed(before, after);
 }
 
 }  // namespace
@@ -195,12 +242,7 @@ void apply_run_settings(const State& state, const Caller& caller, model::Job& jo
     for (auto& group : *job.mutable_task_groups())
         for (auto& task : *group.mutable_tasks()) {
             if (task.user().empty() || job.dispatched()) task.set_user(*user);
-            // An image can contain setuid programs.
-            if (model::takes_docker_config(task.driver()) && !task.config().fields().contains("security_opt"))
-                (*task.mutable_config()->mutable_fields())["security_opt"]
-                    .mutable_list_value()
-                    ->add_values()
-                    ->set_string_value(std::string(kNoNewPrivileges));
+            block_setuid(task);
         }
 }
 
@@ -229,9 +271,17 @@ Status recheck_run_settings(const State& state, const model::Namespace& ns, cons
     return check_users(ns, name, token && token->type() == "management", job);
 }
 
-bool keep_private_environment(const State& state, const Caller& caller, model::Job& job) {
-    job.clear_private_environment();
+bool assign_owner(const State& state, const Caller& caller, model::Job& job) {
+    add_default_time_limits(state, job);
     const auto stored = state.job(job.namespace_(), job.id());
+    if (stored && may_adjust_for_owner(state, caller, *stored))
+        if (auto adjusted = with_owner_of(*stored, job); is_adjustment(*stored, adjusted)) {
+            job = std::move(adjusted);
+            return true;
+        }
+    job.set_submitter(submitter_of(state, caller));
+    apply_run_settings(state, caller, job);
+    job.clear_private_environment();
     if (!stored || !stored->has_private_environment()) return true;
     if (!is_run(job) || !may_use_private_environment(state, caller, *stored)) return false;
     *job.mutable_private_environment() = stored->private_environment();

@@ -26,9 +26,10 @@ Status check_run_settings(const State& state, const Caller& caller, const model:
 // Checks a stored job against `ns` as if its submitter registered it again.
 Status recheck_run_settings(const State& state, const model::Namespace& ns, const model::Job& job);
 
-// Gives the job its stored version's private environment if the caller may use that. Returns false if it is
-// dropped.
-bool keep_private_environment(const State& state, const Caller& caller, model::Job& job);
+// Gives a new version of a job its submitter, Unix user and private environment, and the default time limit.
+// A run keeps its owner's if only its time limit, its priority or whether it is stopped has changed.
+// Otherwise the version is the caller's. Returns false if that drops a private environment.
+bool assign_owner(const State& state, const Caller& caller, model::Job& job);
 // Fails if a command in the allocation would run as another Unix user than the caller's, or could read
 // someone else's private environment.
 Status check_exec_user(const State& state, const Caller& caller, const AllocRecord& record);

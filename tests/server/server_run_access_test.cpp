@@ -94,6 +94,11 @@ class RunAccessTest : public ::testing::Test {
         request.set_job_id(id);
         return call<RunGetResponse>("Runs.Get", request, root_).value().run();
     }
+    model::Job stored_job() {
+        JobGetRequest request;
+        request.set_job_id("j");
+        return call<JobGetResponse>("Job.Get", request, root_).value().job();
+    }
     std::string environment(const std::string& alloc_id) {
         RunEnvironmentRequest request;
         request.set_node_id(node_.id());
@@ -196,23 +201,67 @@ TEST_F(RunAccessTest, APrivateEnvironmentStaysWithItsOwner) {
     EXPECT_EQ(environment(first), "KEY=secret");
     EXPECT_TRUE(
         call<VariableListResponse>("Variable.List", ListRequest(), root_).value().variables().empty());
-    JobGetRequest stored;
-    stored.set_job_id("j");
     VariableGetRequest variable;
-    variable.set_path(model::private_environment_path(
-        call<JobGetResponse>("Job.Get", stored, root_).value().job().private_environment().id()));
+    variable.set_path(model::private_environment_path(stored_job().private_environment().id()));
     EXPECT_THAT(refusal<VariableGetResponse>("Variable.Get", variable, root_), HasSubstr("denied"));
-    for (const auto& editor : {root_, alice_}) {
+    for (const auto& editor : {root_, alice_, bob_}) {
         job.set_priority(job.priority() == 20 ? 30 : 20);
         ASSERT_EQ(submit(job, editor), "");
         EXPECT_EQ(environment(first), "KEY=secret");
         EXPECT_TRUE(may_exec(alice_, first) && may_exec(root_, first));
         EXPECT_FALSE(may_exec(bob_, first));
+        EXPECT_EQ(run("j").submitter(), "alice");
     }
+    job.mutable_task_groups(0)->mutable_tasks(0)->set_kill_timeout(kMinute / 4);
     ASSERT_EQ(submit(job, bob_), "");
+    EXPECT_EQ(run("j").submitter(), "bob");
     EXPECT_FALSE(may_exec(bob_, first));
-    EXPECT_EQ(environment(members("j", 3).at(0)), "");
+    EXPECT_EQ(environment(members("j", 4).at(0)), "");
     EXPECT_EQ(refusal<VariableGetResponse>("Variable.Get", variable, root_), "");  // it is gone
+}
+
+TEST_F(RunAccessTest, AnOperatorExtendsARunForItsOwner) {
+    map_users();
+    auto job = with_init(batch_job("j", 1));
+    job.mutable_task_groups(0)->set_max_run_duration(kHour);
+    ASSERT_EQ(submit(job, alice_, "KEY=secret"), "");
+    const auto first = members("j");
+    report(first, "running");
+    job.mutable_task_groups(0)->set_max_run_duration(2 * kHour);
+    ASSERT_EQ(submit(job, root_), "");
+    EXPECT_EQ(members("j", 1), first);
+    EXPECT_EQ(stored_job().task_groups(0).tasks(0).user(), "2001:2001");
+    EXPECT_EQ(stored_job().task_groups(0).max_run_duration(), 2 * kHour);
+    EXPECT_EQ(run("j").submitter(), "alice");
+
+    (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["RATE"] = "2";
+    ASSERT_EQ(submit(job, root_), "");
+    EXPECT_EQ(stored_job().task_groups(0).tasks(0).user(), "");
+}
+
+TEST_F(RunAccessTest, ATeammatesStartRepeatsOnlyUnfinishedIndexesWithTheirEnvironment) {
+    auto array = with_init(batch_job("j", 2));
+    array.mutable_task_groups(0)->set_max_concurrent(2);
+    ASSERT_EQ(submit(array, alice_, "KEY=secret"), "");
+    const auto first = members("j");
+    report({{0, first.at(0)}}, "complete");
+    ASSERT_EQ(control("cancel", bob_), "");
+    report({{1, first.at(1)}}, "complete");
+    auto started = stored_job();
+    started.set_stop(false);
+    started.clear_private_environment();  // the HTTP API does not show it
+    ASSERT_EQ(submit(started, bob_), "");
+    const auto again = members("j", stored_job().version());
+    ASSERT_EQ(again.size(), 1u);
+    EXPECT_EQ(environment(again.at(1)), "KEY=secret");
+    EXPECT_EQ(run("j").submitter(), "alice");
+}
+
+TEST_F(RunAccessTest, ATeammateCannotGiveARunAnotherEnvironment) {
+    const auto job = with_init(batch_job("j", 1));
+    ASSERT_EQ(submit(job, alice_, "KEY=secret"), "");
+    EXPECT_THAT(submit(job, bob_, "KEY=other"), HasSubstr(R"(belongs to "alice")"));
+    EXPECT_EQ(environment(members("j").at(0)), "KEY=secret");
 }
 
 TEST_F(RunAccessTest, AnIndexRequeuesOnlyItselfHoweverItEnds) {

@@ -203,13 +203,12 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
     record_update_intent(state, written_updates, job);
     DROVER_TRY(const auto caller, resolver.resolve(state, write.auth_token()));
-    admission::apply_run_settings(state, *caller, job);
-    if (!admission::keep_private_environment(state, *caller, job))
+    if (has(state, Feature::GangRecovery))
+        model::set_default_gang_recovery(job, state.job(job.namespace_(), job.id()).get());
+    if (!admission::assign_owner(state, *caller, job))
         notes.emplace_back(
             "this version lacks the private environment that the run was submitted with, so all its tasks "
             "start again without it");
-    if (has(state, Feature::GangRecovery))
-        model::set_default_gang_recovery(job, state.job(job.namespace_(), job.id()).get());
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
     if (job.id().size() > kJobIdBytesMax)

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/contain.h"
+#include "base/error_reason.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/diff.h"
@@ -126,7 +127,13 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     if (auto may = may_mount(resolver, *state, request.write().auth_token(), job); !may)
         return done(may.error());
     job.set_nomad_token_id(accessor_of(**caller));
-    job.set_submitter(admission::submitter_of(*state, **caller));
+    if (!request.private_environment().empty() &&
+        job.submitter() != admission::submitter_of(*state, **caller))
+        return done(
+            make_error(Code::PermissionDenied, ErrorReason::NotRunOwner,
+                       "Permission denied: run {:?} belongs to {:?}, and cannot get your environment: "
+                       "submit it under another ID",
+                       job.id(), job.submitter()));
     if (auto valid = preserve(replica.config, job, state->job(job.namespace_(), job.id()).get(), request);
         !valid)
         return done(std::move(valid).error());
@@ -249,10 +256,8 @@ void job_revert(Replica& replica, TokenResolver& resolver, const DutyRef<Evaluat
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
     upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
-    upsert.mutable_job()->set_submitter(admission::submitter_of(*state, **caller));
     keep_parent(*state, *upsert.mutable_job());
-    admission::keep_private_environment(*state, **caller, *upsert.mutable_job());
-    admission::apply_run_settings(*state, **caller, *upsert.mutable_job());
+    admission::assign_owner(*state, **caller, *upsert.mutable_job());
     std::string warnings;
     if (auto allowed = admission::enforce(
             *state, {upsert.job(), **caller, "revert", request.policy_override()}, warnings);
