@@ -182,6 +182,12 @@ TEST_F(TermTest, IgnoresAnUncommittedRestartGrant) {
     put(register_job_command());
     put(register_node_command());
     put(placement());
+    cmd::Command starts;
+    auto& update = *starts.mutable_alloc_client_update()->add_allocs();
+    update.set_id(alloc_id_);
+    update.set_node_id(node_.id());
+    update.set_client_status("running");
+    put(starts);
     const auto take = [&](Leader& term) {
         std::promise<Result<cluster::TakeTurnResponse>> answer;
         term.restarts.take(alloc_id_, RollingRestart::Cause::Template,
