@@ -32,6 +32,19 @@ Result<std::vector<Column>> parse_columns(std::string_view format) {
     return columns;
 }
 
+Result<std::vector<Column>> parse_named_columns(std::string_view format) {
+    std::vector<Column> columns;
+    for (const auto& item : split(format, ',')) {
+        std::string field, side, width, suffix;
+        if (item.empty()) continue;
+        if (!RE2::FullMatch(item, R"(([\w-]+)(?::(\.?)(\d{0,4})(.*))?)", &field, &side, &width, &suffix))
+            return make_error(Code::InvalidArgument,
+                              "--Format is {:?}, expected fields such as NodeList,Partition:.30", format);
+        columns.push_back({field, parse_uint(width).value_or(item == field ? 20 : 0), side == ".", suffix});
+    }
+    return columns;
+}
+
 std::string slurm_duration(int64_t ns, bool is_short) {
     const int64_t seconds = std::max<int64_t>(0, ns) / kSecond, minutes = seconds / 60, hours = minutes / 60;
     if (hours >= 24)

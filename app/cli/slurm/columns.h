@@ -17,6 +17,8 @@ struct Column {
     std::string cell(std::string_view value, bool cuts = true) const;
 };
 Result<std::vector<Column>> parse_columns(std::string_view format);
+// Parses the value of --Format, such as "JobID,Name:.30".
+Result<std::vector<Column>> parse_named_columns(std::string_view format);
 
 // "1-02:03:04"; the short form omits leading zeros, as in "3:04".
 std::string slurm_duration(int64_t ns, bool is_short);

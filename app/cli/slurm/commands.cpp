@@ -25,7 +25,7 @@ constexpr auto kPrograms = std::to_array<Program>({
     {"squeue", "", squeue},
     {"sacct", "", sacct},
     {"scancel", "[JOB...]", scancel},
-    {"scontrol", "show job|hostnames|config, or hold|release|requeue JOB...", scontrol},
+    {"scontrol", "show job|node|partition|hostnames|config, or hold|release|requeue JOB...", scontrol},
     {"sinfo", "", sinfo},
     {"sacctmgr", "list user|associations format=account", sacctmgr},
 });

@@ -31,6 +31,10 @@ Result<int> scontrol(Call& call);
 Result<int> sinfo(Call& call);
 Result<int> sacctmgr(Call& call);
 
+// For `scontrol show`. Without names, they show all.
+Status show_nodes(const Call& call, const std::vector<std::string>& names);
+Status show_partitions(const Call& call, const std::vector<std::string>& names);
+
 bool is_command(std::string_view name);
 
 }  // namespace drover::cli::slurm

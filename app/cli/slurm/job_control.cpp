@@ -111,8 +111,8 @@ Status show_jobs(const Call& call, const std::vector<std::string>& ids) {
         for (const char* line : kLines) {
             if (!one_line && line != kLines[0]) text += "\n  ";
             for (const auto& name : split(line, ' ')) {
-                DROVER_TRY(const auto* field, find_job_field(name));
-                text += fmt::format(" {}={}", name, field->read(reader, row));
+                DROVER_TRY(const auto field, find_job_field(name));
+                text += fmt::format(" {}={}", name, field.read(reader, row));
             }
         }
         call.io.data_line(one_line ? text : text + "\n");
@@ -122,6 +122,8 @@ Status show_jobs(const Call& call, const std::vector<std::string>& ids) {
 
 Status show_entity(const Call& call, const std::string& entity, const std::vector<std::string>& names) {
     if (entity == "job" || entity == "jobs" || entity == "jobid") return show_jobs(call, names);
+    if (entity == "node" || entity == "nodes") return show_nodes(call, names);
+    if (entity == "partition" || entity == "partitions") return show_partitions(call, names);
     if (entity == "config") {
         call.io.line(fmt::format("{:<23} = drover\n{:<23} = {}\n{:<23} = {} sec", "ClusterName",
                                  "MaxArraySize", kListedNumbersMax, "MinJobAge", kQueueMemorySeconds));
@@ -129,8 +131,7 @@ Status show_entity(const Call& call, const std::string& entity, const std::vecto
     }
     if (entity != "hostname" && entity != "hostnames" && entity != "hostlist")
         return make_error(Code::InvalidArgument,
-                          "cannot show {:?}: expected job, hostnames, hostlist or config. For nodes, use "
-                          "sinfo or `drover node status`",
+                          "cannot show {:?}: expected job, node, partition, hostnames, hostlist or config",
                           entity);
     DROVER_TRY(const auto hosts, expand_host_list(names.empty() ? environment_variable("SLURM_JOB_NODELIST")
                                                                 : join(names, ",")));

@@ -2,10 +2,12 @@
 #include "cli/slurm/job_fields.h"
 
 #include <filesystem>
+#include <ranges>
 
 #include "base/file_pattern.h"
 #include "cli/framework/support.h"
 #include "cli/slurm/columns.h"
+#include "cli/slurm/field_names.h"
 #include "cli/submit/run_spec.h"
 #include "model/runs.h"
 
@@ -165,6 +167,11 @@ std::string elapsed_field(FieldReader& in, const JobRow& row) {
     return slurm_duration(elapsed(in, row), in.style == FieldStyle::Queue);
 }
 
+std::string limit_minutes_field(FieldReader& /*in*/, const JobRow& row) {
+    const int64_t limit = row.run->time_limit();
+    return limit == 0 ? "UNLIMITED" : std::to_string((limit - 1) / kMinute + 1);
+}
+
 using In = FieldReader&;
 using Of = const JobRow&;
 
@@ -178,13 +185,14 @@ constexpr auto kJobFields = std::to_array<JobField>({
     {"User UserName u", "USER", 9, user_field},
     {"Account a", "ACCOUNT", 10, [](In, Of row) { return row.run->namespace_(); }},
     {"Partition P", "PARTITION", 10, [](In, Of row) { return row.run->node_pool(); }},
-    {"Priority Q p", "PRIORITY", 10, [](In, Of row) { return std::to_string(row.run->priority()); }},
+    {"Priority PriorityLong Q p", "PRIORITY", 10,
+     [](In, Of row) { return std::to_string(row.run->priority()); }},
     {"State JobState T", "STATE", 10, state_field},
     {"StateCompact t", "ST", 2, [](In, Of row) { return std::string(short_state(row.state)); }},
-    {"ExitCode DerivedExitCode", "EXIT_CODE", 8, exit_field},
+    {"ExitCode DerivedExitCode exit_code DerivedEC", "EXIT_CODE", 8, exit_field},
     {"Reason r", "REASON", 22, reason_field},
     {"ReasonList R", "NODELIST(REASON)", 22, nodes_or_reason_field},
-    {"NodeList N", "NODELIST", 15, nodes_field},
+    {"NodeList Nodes N", "NODELIST", 15, nodes_field},
     {"BatchHost B", "EXEC_HOST", 15, [](In, Of row) { return row.nodes.empty() ? "n/a" : row.nodes[0]; }},
     {"NNodes NumNodes AllocNodes D", "NODES", 8, [](In, Of row) { return std::to_string(node_count(row)); }},
     {"AllocCPUS NCPUS NumCPUs ReqCPUS C", "CPUS", 10,
@@ -200,9 +208,12 @@ constexpr auto kJobFields = std::to_array<JobField>({
     {"Elapsed TimeUsed RunTime M", "TIME", 10, elapsed_field},
     {"ElapsedRaw", "ELAPSED", 10, [](In in, Of row) { return std::to_string(elapsed(in, row) / kSecond); }},
     {"Timelimit l", "TIME_LIMIT", 10, [](In in, Of row) { return limit_text(in, row, 0); }},
+    {"TimelimitRaw", "TIME_LIMIT", 12, limit_minutes_field},
     {"TimeLeft L", "TIME_LEFT", 10, [](In in, Of row) { return limit_text(in, row, elapsed(in, row)); }},
     {"CPUTime", "CPU_TIME", 10,
      [](In in, Of row) { return slurm_duration(elapsed(in, row) * cpu_count(row), false); }},
+    {"CPUTimeRAW", "CPU_TIME", 10,
+     [](In in, Of row) { return std::to_string(elapsed(in, row) / kSecond * cpu_count(row)); }},
     {"TotalCPU", "TOTAL_CPU", 10,
      [](In, Of row) { return slurm_duration(row.result.usage().cpu_time(), false); }},
     {"MaxRSS", "MAX_RSS", 10, peak_memory_field},
@@ -213,7 +224,8 @@ constexpr auto kJobFields = std::to_array<JobField>({
     {"StdOut", "STDOUT", 20,
      [](In in, Of row) { return file_text(in, row, first_task(in, row).init().output()); }},
     {"StdErr", "STDERR", 20, error_file_field},
-    {"SystemComment", "SYSTEM_COMMENT", 15, [](In, Of row) { return row.run->description(); }},
+    {"SystemComment system_comment", "SYSTEM_COMMENT", 15, [](In, Of row) { return row.run->description(); }},
+    {"Cluster", "CLUSTER", 10, [](In, Of) { return std::string("drover"); }},
     {"RunID", "RUN_ID", 20, [](In, Of row) { return row.run->job_id(); }},
 });
 
@@ -223,15 +235,23 @@ std::span<const JobField> job_fields() {
     return kJobFields;
 }
 
-Result<const JobField*> find_job_field(const std::string& name) {
-    std::vector<std::string> known;
+Result<JobField> find_job_field(const std::string& name) {
+    const auto is_in = [&](std::string_view names) {
+        return std::ranges::any_of(split(names, ' '), [&](const std::string& one) {
+            return name.size() == 1 ? one == name : to_lower(one) == to_lower(name);
+        });
+    };
     for (const auto& field : kJobFields)
-        for (const auto& one : split(field.names, ' ')) {
-            if (name.size() == 1 ? one == name : to_lower(one) == to_lower(name)) return &field;
-            if ((one.size() == 1) == (name.size() == 1)) known.push_back(one);
+        if (is_in(field.names)) return field;
+    JobField absent{"", "", 10, [](In, Of) { return std::string(); }};
+    if (is_in(kAccountingFieldNames) || is_in(kOtherQueueFieldNames)) return absent;
+    for (const auto letter : std::views::split(kOtherQueueLetters, ' '))
+        if (const std::string_view entry(letter); entry.starts_with(name + "=")) {
+            absent.queue_heading = entry.substr(2);
+            return absent;
         }
-    return make_error(Code::InvalidArgument, "the field {:?} is not supported: expected one of {}", name,
-                      join(known, " "));
+    return make_error(Code::InvalidArgument, "the field {:?} is unknown: expected one of Slurm's, such as {}",
+                      name, name.size() == 1 ? "%i, %j or %T" : "JobID, JobName or State");
 }
 
 const model::Job& FieldReader::job(const JobRow& row) {

@@ -11,13 +11,13 @@ class FieldReader;
 struct JobField {
     std::string_view
         names;  // separated by spaces; the first is sacct's heading, and a letter is squeue's code
-    std::string_view queue_heading;
+    std::string_view queue_heading;  // empty for the name in capitals
     size_t accounting_width;
     std::string (*read)(FieldReader&, const JobRow&);
 };
 std::span<const JobField> job_fields();
-// Only the case of a single letter matters.
-Result<const JobField*> find_job_field(const std::string& name);
+// Only the case of a single letter matters. A field of Slurm that drover lacks has no names, and no values.
+Result<JobField> find_job_field(const std::string& name);
 
 class FieldReader {
  public:

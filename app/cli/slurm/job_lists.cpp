@@ -6,6 +6,7 @@
 
 #include "base/strings.h"
 #include "cli/slurm/columns.h"
+#include "cli/slurm/field_names.h"
 #include "cli/slurm/job_fields.h"
 
 namespace drover::cli::slurm {
@@ -27,14 +28,7 @@ Result<std::vector<Column>> queue_columns(const Options& options) {
         return parse_columns(options.text("format", options.has("long")
                                                         ? "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
                                                         : "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"));
-    std::vector<Column> columns;
-    for (const auto& item : options.list("Format")) {
-        std::string field, side, width, suffix;
-        if (!RE2::FullMatch(item, R"(([\w-]+)(?::(\.?)(\d{0,4})(.*))?)", &field, &side, &width, &suffix))
-            return options.invalid("Format", "fields such as JobID,Name:.30");
-        columns.push_back({field, parse_uint(width).value_or(item == field ? 20 : 0), side == ".", suffix});
-    }
-    return columns;
+    return parse_named_columns(options.text("Format"));
 }
 
 // Returns Unix seconds.
@@ -69,11 +63,11 @@ class AccountingTable {
         std::string name, side, width;
         if (!RE2::FullMatch(item, R"(\s*([\w-]{2,})(?:%([+-]?)(\d{1,4}))?)", &name, &side, &width))
             return options_.invalid("format", "fields such as JobID,JobName%30");
-        DROVER_TRY(const auto* field, find_job_field(name));
-        for (const auto& known : split(field->names, ' '))
+        DROVER_TRY(const auto field, find_job_field(name));
+        for (const auto& known : split(field.names.empty() ? kAccountingFieldNames : field.names, ' '))
             if (to_lower(known) == to_lower(name)) name = known;
         fields_.push_back(field);
-        columns_.push_back({name, parsable_ ? 0 : parse_uint(width).value_or(field->accounting_width),
+        columns_.push_back({name, parsable_ ? 0 : parse_uint(width).value_or(field.accounting_width),
                             width.empty() ? !name.starts_with("JobID") : side != "-",
                             parsable_ ? options_.text("delimiter", "|") : " "});
         return {};
@@ -88,7 +82,7 @@ class AccountingTable {
         FieldReader reader(FieldStyle::Accounting);
         for (const auto& row : rows)
             out.push_back(line([&](size_t at) {
-                auto value = fields_[at]->read(reader, row);
+                auto value = fields_[at].read(reader, row);
                 const size_t width = columns_[at].width;
                 return width > 0 && fmt::format("{:.{}}", value, width) != value
                            ? fmt::format("{:.{}}+", value, width - 1)
@@ -107,7 +101,7 @@ class AccountingTable {
     const Options& options_;
     const bool parsable_;
     std::vector<Column> columns_;
-    std::vector<const JobField*> fields_;
+    std::vector<JobField> fields_;
 };
 
 }  // namespace
@@ -116,12 +110,13 @@ Result<int> squeue(Call& call) {
     const auto& options = call.options;
     DROVER_CHECK(check_listing(call));
     DROVER_TRY(const auto columns, queue_columns(options));
-    std::vector<const JobField*> fields;
+    std::vector<JobField> fields;
     std::string text;
     for (const auto& column : columns) {
-        DROVER_TRY(const auto* field, column.field.empty() ? nullptr : find_job_field(column.field));
+        DROVER_TRY(const auto field, column.field.empty() ? JobField() : find_job_field(column.field));
         fields.push_back(field);
-        text += column.cell(field ? field->queue_heading : "");
+        text += column.cell(field.queue_heading.empty() ? to_upper(column.field)
+                                                        : std::string(field.queue_heading));
     }
     const auto ids = listed_ids(options);
     api::QueryParams query = {{"unfinished", "true"}};
@@ -141,8 +136,8 @@ Result<int> squeue(Call& call) {
     for (const auto& row : rows) {
         auto& line = lines.emplace_back();
         for (size_t at = 0; at < columns.size(); ++at)
-            line += columns[at].cell(fields[at] ? fields[at]->read(reader, row) : "",
-                                     !fields[at] || !fields[at]->queue_heading.starts_with("TIME"));
+            line += columns[at].cell(fields[at].read ? fields[at].read(reader, row) : "",
+                                     !fields[at].queue_heading.starts_with("TIME"));
     }
     if (!lines.empty()) call.io.data_line(join(lines, "\n"));
     return kExitOk;
@@ -151,6 +146,10 @@ Result<int> squeue(Call& call) {
 Result<int> sacct(Call& call) {
     const auto& options = call.options;
     DROVER_CHECK(check_listing(call));
+    if (options.has("helpformat")) {
+        call.io.data_line(join(split(kAccountingFieldNames, ' '), "\n"));
+        return kExitOk;
+    }
     AccountingTable table(options);
     auto items = options.list("format");
     if (items.empty())

@@ -35,6 +35,17 @@ constexpr auto kStates = std::to_array<StateName>({
     {"", "CONFIGURING", "CF"},
     {"", "SUSPENDED", "S"},
     {"", "REQUEUED", "RQ"},
+    {"", "BOOT_FAIL", "BF"},
+    {"", "DEADLINE", "DL"},
+    {"", "RESV_DEL_HOLD", "RD"},
+    {"", "REQUEUE_FED", "RF"},
+    {"", "REQUEUE_HOLD", "RH"},
+    {"", "RESIZING", "RS"},
+    {"", "REVOKED", "RV"},
+    {"", "SIGNALING", "SI"},
+    {"", "SPECIAL_EXIT", "SE"},
+    {"", "STAGE_OUT", "SO"},
+    {"", "STOPPED", "ST"},
 });
 
 void describe_row(JobRow& row) {

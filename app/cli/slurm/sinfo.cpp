@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// sinfo and sacctmgr: node pools as partitions, and namespaces as accounts.
+// sinfo, sacctmgr and part of scontrol: node pools as partitions, and namespaces as accounts.
 #include <set>
 
 #include "base/strings.h"
@@ -16,14 +16,78 @@ namespace {
 
 using NodeFields = std::map<std::string, std::string>;  // by format letter
 
-const NodeFields& node_headings() {
-    static const NodeFields kHeadings = {
-        {"", ""},           {"P", "PARTITION"},   {"R", "PARTITION"}, {"a", "AVAIL"},
-        {"l", "TIMELIMIT"}, {"L", "DEFAULTTIME"}, {"D", "NODES"},     {"t", "STATE"},
-        {"T", "STATE"},     {"N", "NODELIST"},    {"n", "HOSTNAMES"}, {"o", "NODE_ADDR"},
-        {"c", "CPUS"},      {"m", "MEMORY"},      {"G", "GRES"},      {"f", "AVAIL_FEATURES"},
-        {"E", "REASON"}};
-    return kHeadings;
+struct NodeField {
+    std::string_view letter, name, heading;  // for --format and --Format
+};
+constexpr auto kNodeFields = std::to_array<NodeField>({
+    {"", "", ""},
+    {"P", "Partition", "PARTITION"},
+    {"R", "PartitionName", "PARTITION"},
+    {"a", "Available", "AVAIL"},
+    {"l", "Time", "TIMELIMIT"},
+    {"L", "DefaultTime", "DEFAULTTIME"},
+    {"D", "Nodes", "NODES"},
+    {"t", "StateCompact", "STATE"},
+    {"T", "StateLong", "STATE"},
+    {"N", "NodeList", "NODELIST"},
+    {"n", "NodeHost", "HOSTNAMES"},
+    {"o", "NodeAddr", "NODE_ADDR"},
+    {"c", "CPUs", "CPUS"},
+    {"m", "Memory", "MEMORY"},
+    {"G", "Gres", "GRES"},
+    {"f", "Features", "AVAIL_FEATURES"},
+    {"E", "Reason", "REASON"},
+    {"A", "NodeAI", "NODES(A/I)"},
+    {"F", "NodeAIOT", "NODES(A/I/O/T)"},
+    {"T", "StateComplete", "STATECOMPLETE"},
+    // These have no values.
+    {"b", "features_act", "ACTIVE_FEATURES"},
+    {"B", "MaxCPUsPerNode", "MAX_CPUS_PER_NODE"},
+    {"C", "CPUsState", "CPUS(A/I/O/T)"},
+    {"d", "Disk", "TMP_DISK"},
+    {"e", "FreeMem", "FREE_MEM"},
+    {"g", "Groups", "GROUPS"},
+    {"h", "OverSubscribe", "OVERSUBSCRIBE"},
+    {"H", "TimeStamp", "TIMESTAMP"},
+    {"I", "PriorityJobFactor", "PRIO_JOB_FACTOR"},
+    {"M", "PreemptMode", "PREEMPT_MODE"},
+    {"O", "CPUsLoad", "CPU_LOAD"},
+    {"p", "PriorityTier", "PRIO_TIER"},
+    {"p", "Priority", "PRIO_TIER"},
+    {"r", "Root", "ROOT"},
+    {"s", "Size", "JOB_SIZE"},
+    {"S", "AllocNodes", "ALLOCNODES"},
+    {"u", "User", "USER"},
+    {"U", "UserLong", "USER"},
+    {"v", "Version", "VERSION"},
+    {"V", "Cluster", "CLUSTER"},
+    {"w", "Weight", "WEIGHT"},
+    {"X", "Sockets", "SOCKETS"},
+    {"Y", "Cores", "CORES"},
+    {"Z", "Threads", "THREADS"},
+    {"z", "SocketCoreThread", "S:C:T"},
+    {"", "AllocMem", "ALLOCMEM"},
+    {"", "Comment", "COMMENT"},
+    {"", "Extra", "EXTRA"},
+    {"", "GresUsed", "GRES_USED"},
+    {"", "Port", "PORT"},
+});
+
+// Replaces the columns' names by letters, and returns the line of their headings.
+Result<std::string> resolve_node_columns(std::vector<Column>& columns, bool by_name, bool cuts) {
+    std::string headings;
+    for (auto& column : columns) {
+        const auto* field = std::ranges::find_if(kNodeFields, [&](const NodeField& one) {
+            return by_name ? to_lower(one.name) == to_lower(column.field) : one.letter == column.field;
+        });
+        if (field == kNodeFields.end())
+            return make_error(Code::InvalidArgument,
+                              "the field {:?} is unknown: expected one of sinfo's, such as {}", column.field,
+                              by_name ? "NodeList, StateLong or Gres" : "%N, %T or %G");
+        column.field = field->letter;
+        headings += column.cell(field->heading, cuts);
+    }
+    return headings;
 }
 
 // Returns the short and the long name. Only allocations that the token can read count.
@@ -133,6 +197,36 @@ Result<std::vector<NodeFields>> read_nodes(const Options& options, bool with_fea
     return out;
 }
 
+// Returns the first node's fields, with those that describe the whole group.
+NodeFields summary_of(const std::vector<NodeFields>& group) {
+    std::vector<std::string> names;
+    size_t busy = 0, idle = 0;
+    for (const auto& node : group) {
+        const auto& state = node.at("t");
+        names.push_back(node.at("n"));
+        busy += state == "alloc" || state == "mix" || state == "drng" ? 1 : 0;
+        idle += state == "idle" ? 1 : 0;
+    }
+    auto fields = group.front();
+    fields["N"] = join(names, ",");
+    fields["D"] = std::to_string(group.size());
+    fields["A"] = fmt::format("{}/{}", busy, idle);
+    fields["F"] = fmt::format("{}/{}/{}/{}", busy, idle, group.size() - busy - idle, group.size());
+    return fields;
+}
+
+// Translates a short state of sinfo for scontrol.
+std::string control_state(const std::string& state) {
+    static const NodeFields kControlStates = {{"idle", "IDLE"},        {"mix", "MIXED"},
+                                              {"alloc", "ALLOCATED"},  {"drain", "IDLE+DRAIN"},
+                                              {"drng", "MIXED+DRAIN"}, {"down*", "DOWN+NOT_RESPONDING"}};
+    return kControlStates.at(state);
+}
+
+void print_record(const Call& call, const std::vector<std::string>& lines) {
+    call.io.data_line(call.options.has("oneliner") ? join(lines, " ") : join(lines, "\n   ") + "\n");
+}
+
 }  // namespace
 
 Result<int> sinfo(Call& call) {
@@ -142,31 +236,70 @@ Result<int> sinfo(Call& call) {
         return make_error(Code::InvalidArgument, "unexpected argument {:?}", call.args[0]);
     std::string usual = options.has("Node") ? "%8N %.7D %.9P %6t" : "%9P %.5a %.10l %.6D %.6t %N";
     if (options.has("long")) usual = "%9P %.10l %.6D %.10T %.5c %.8m %16G %16f %N";
+    if (options.has("summarize")) usual = "%9P %.5a %.10l %.16F %N";
     if (options.has("list-reasons")) usual = "%20E %N";
-    DROVER_TRY(const auto columns, parse_columns(options.text("format", usual)));
-    for (const auto& column : columns)
-        if (!node_headings().contains(column.field))
-            return options.invalid("format",
-                                   "only the fields %P %R %a %l %L %D %t %T %N %n %o %c %m %G %f %E");
+    const bool by_name = options.has("Format"), cuts = by_name || options.has("format");
+    DROVER_TRY(auto columns, by_name ? parse_named_columns(options.text("Format"))
+                                     : parse_columns(options.text("format", usual)));
+    DROVER_TRY(const auto headings, resolve_node_columns(columns, by_name, cuts));
     const auto line = [&](NodeFields fields) {
         std::string text;
-        for (const auto& column : columns) text += column.cell(fields[column.field], options.has("format"));
+        for (const auto& column : columns) text += column.cell(fields[column.field], cuts);
         return text;
     };
     DROVER_TRY(auto nodes, read_nodes(options, std::ranges::count(columns, "f", &Column::field) > 0));
     // Nodes whose lines are equal share one.
-    std::map<std::string, std::pair<NodeFields, std::vector<std::string>>> groups;
-    for (auto& fields : nodes)
-        groups
-            .try_emplace(options.has("Node") ? fields["n"] : line(fields), fields, std::vector<std::string>())
-            .first->second.second.push_back(fields["n"]);
-    if (!options.has("noheader")) call.io.data_line(line(node_headings()));
-    for (auto& [key, group] : groups) {
-        group.first["N"] = join(group.second, ",");
-        group.first["D"] = std::to_string(group.second.size());
-        call.io.data_line(line(group.first));
-    }
+    std::map<std::string, std::vector<NodeFields>> groups;
+    for (const auto& fields : nodes)
+        groups[options.has("Node") ? fields.at("n") : line(fields)].push_back(fields);
+    if (!options.has("noheader")) call.io.data_line(headings);
+    for (const auto& [key, group] : groups) call.io.data_line(line(summary_of(group)));
     return kExitOk;
+}
+
+Status show_nodes(const Call& call, const std::vector<std::string>& names) {
+    DROVER_TRY(const auto wanted, expand_host_list(join(names, ",")));
+    DROVER_TRY(auto nodes, read_nodes(Options(call.command), true));
+    for (const auto& name : wanted)
+        if (std::ranges::none_of(nodes, [&](const NodeFields& node) { return node.at("n") == name; }))
+            return make_error(Code::NotFound, "Node {} not found", name);
+    for (auto& node : nodes) {
+        if (!wanted.empty() && std::ranges::count(wanted, node["n"]) == 0) continue;
+        std::vector<std::string> lines = {"NodeName=" + node["n"],
+                                          "CPUTot=" + node["c"],
+                                          "AvailableFeatures=" + node["f"],
+                                          "Gres=" + node["G"],
+                                          fmt::format("NodeAddr={} NodeHostName={}", node["o"], node["n"]),
+                                          "RealMemory=" + node["m"],
+                                          "State=" + control_state(node["t"]),
+                                          "Partitions=" + node["R"]};
+        if (node["E"] != kNoReason) lines.push_back("Reason=" + node["E"]);
+        print_record(call, lines);
+    }
+    return {};
+}
+
+Status show_partitions(const Call& call, const std::vector<std::string>& names) {
+    DROVER_TRY(const auto nodes, read_nodes(Options(call.command), false));
+    std::map<std::string, std::vector<NodeFields>> partitions;
+    for (const auto& node : nodes) partitions[node.at("R")].push_back(node);
+    for (const auto& name : names)
+        if (!partitions.contains(name)) return make_error(Code::NotFound, "Partition {} not found", name);
+    const auto limit = [](const std::string& text, const char* none) {
+        return text == "infinite" ? none : text;
+    };
+    for (const auto& [name, members] : partitions) {
+        if (!names.empty() && std::ranges::count(names, name) == 0) continue;
+        auto all = summary_of(members);
+        int64_t cpus = 0;
+        for (const auto& node : members) cpus += parse_int(node.at("c")).value_or(0);
+        print_record(
+            call,
+            {"PartitionName=" + name, fmt::format("Default={}", all["P"].ends_with('*') ? "YES" : "NO"),
+             fmt::format("DefaultTime={} MaxTime={}", limit(all["L"], "NONE"), limit(all["l"], "UNLIMITED")),
+             "Nodes=" + all["N"], fmt::format("State=UP TotalCPUs={} TotalNodes={}", cpus, all["D"])});
+    }
+    return {};
 }
 
 // Snakemake checks an account this way.

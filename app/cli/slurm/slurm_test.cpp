@@ -56,6 +56,14 @@ TEST(SlurmOptions, EachHasOneRowAndNoneIsDroppedSilently) {
     }
 }
 
+TEST(SlurmFields, ThoseThatDroverLacksAreEmptyAndTyposAreRefused) {
+    FieldReader reader(FieldStyle::Queue);
+    for (const char* name : {"qos", "AveDiskRead", "tres-per-job", "y"})
+        EXPECT_EQ(find_job_field(name).value().read(reader, {}), "") << name;
+    EXPECT_EQ(find_job_field("E").value().queue_heading, "DEPENDENCY");
+    EXPECT_THAT(find_job_field("JobNaem").error().message(), HasSubstr("is unknown"));
+}
+
 TEST(SlurmOptions, ListsAndPatterns) {
     EXPECT_THAT(expand_host_list("r[1-2]n[09-10],x").value(),
                 ElementsAre("r1n09", "r1n10", "r2n09", "r2n10", "x"));
@@ -177,7 +185,7 @@ TEST(SlurmReference, ThePageHasTheCurrentTables) {
                               replace_all(row.note, "|", "\\|"));
     wanted +=
         "\n## Fields\n\n`sacct --format` and `squeue --Format` take these names, and `squeue --format` the "
-        "letters:\n";
+        "letters.\nSlurm's other fields are accepted and have no value, here and in `sinfo`.\n\n";
     for (const auto& field : job_fields())
         wanted += fmt::format("`{}`{}\n", field.names, &field == &job_fields().back() ? '.' : ',');
     if (std::getenv("DROVER_GOLDEN_REWRITE") != nullptr)

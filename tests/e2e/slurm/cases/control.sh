@@ -130,5 +130,16 @@ sacct -nPX -j "$job" -o Elapsed | tr 0-9 N
 sinfo | sed -n 1p
 sinfo -o %P | sed "s/$PARTITION/NAME/"
 sinfo -N -o '%N|%c|%m|%f|%G'
+squeue -h --states=BF,DL,RD,RF,RH,RS,RV,SI,SE,SO,STOPPED
+squeue -o '%c|%d|%E|%f|%g|%G|%h|%H|%I|%J|%n|%O|%q|%U|%v|%w|%W|%x|%X|%y|%Y|%z' | sed -n 1p
+sacct --helpformat | xargs -n1 | sort
+sacct -P -o "$(sacct --helpformat | xargs | tr ' ' ,)" | sed -n 1p | tr '|' '\n' | wc -l
+sinfo -s | sed -n 1p
+sinfo -h -o %F | cut -d/ -f3,4
+sinfo -o '%A|%b|%B|%C|%d|%e|%g|%h|%H|%I|%M|%O|%p|%r|%s|%S|%u|%U|%v|%V|%w|%X|%Y|%Z|%z' | sed -n 1p
+sinfo -O AllocMem,Comment,Extra,GresUsed,Port,StateComplete | sed -n 1p
+sinfo -hN -O NodeHost:8,CPUs:.4,Memory:.10
+scontrol -dd show node node1 | grep -oE '\b(NodeName|CPUTot|RealMemory|AvailableFeatures|Gres)=\S+' | sort
+scontrol -o show partition | grep -oE '\b(Default|State|TotalCPUs|TotalNodes)=\S+' | sort
 scontrol show hostnames 'gpu[08-10,12],login'
 scontrol show config | grep -oE '^(MaxArraySize|MinJobAge) += '
