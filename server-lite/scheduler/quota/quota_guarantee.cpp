@@ -5,6 +5,16 @@
 #include "server-lite/scheduler/hardware/node_cache.h"
 
 namespace drover::server {
+namespace {
+
+// Such an allocation takes quota until its job is evaluated. It must not make its team's other work seem to
+// borrow.
+bool is_about_to_be_lost(const State& state, const AllocRecord& record) {
+    const auto node = state.node(record.brief.node_id);
+    return !record.brief.terminal() && node && node->status() == model::kNodeStatusDown;
+}
+
+}  // namespace
 
 bool is_covered(const State& state, const model::Job& job, const model::Evaluation& blocked) {
     if (!quota_limit_in(state, quota_name_of(state, job.namespace_()), job.region()).has_guaranteed())
@@ -36,14 +46,25 @@ Guarantees::Quota* Guarantees::quota_of(const AllocRecord& record) const {
     const auto& limit = quota_limit_in(state_, name, job_.region());
     if (!limit.has_guaranteed()) return nullptr;
     const auto [found, fresh] = quotas_.try_emplace(name);
-    if (fresh)
-        found->second = {dimensions_of(state_, limit.guaranteed()), use_of_quota(state_, name), {}, {}};
-    return &found->second;
+    auto& quota = found->second;
+    if (!fresh) return &quota;
+    quota = {dimensions_of(state_, limit.guaranteed()), use_of_quota(state_, name), {}, {}};
+    state_.nodes.each([&](std::string_view id, const NodePtr& node) {
+        if (node->status() != model::kNodeStatusDown) return;
+        for (const auto& lost : state_.node_allocs(id)) {
+            if (!is_about_to_be_lost(state_, *lost) || quota_name_of(state_, lost->brief.ns) != name)
+                continue;
+            quota.use.add(QuotaUse(*lost->alloc), -1);
+            quota.uncounted.emplace_back(lost.get(), -1);
+        }
+    });
+    return &quota;
 }
 
 void Guarantees::count(const AllocRecord& record, int by) {
     const bool own = record.brief.ns == job_.namespace_() && record.brief.job_id == job_.id();
-    auto* quota = own || !takes_quota(record) ? nullptr : quota_of(record);
+    auto* quota =
+        own || !takes_quota(record) || is_about_to_be_lost(state_, record) ? nullptr : quota_of(record);
     if (!quota) return;
     quota->use.add(QuotaUse(*record.alloc), by);
     quota->uncounted.emplace_back(&record, by);
@@ -94,7 +115,8 @@ void Guarantees::subtract_later_work(const Victim& victim, std::span<const Victi
         const auto includes_it = [&](const VictimPtr& one) {
             return std::ranges::count(one->allocs, record) > 0;
         };
-        const bool is_counted = !stopped_.contains(record.get()) && std::ranges::none_of(taken, includes_it);
+        const bool is_counted = !stopped_.contains(record.get()) && !is_about_to_be_lost(state_, *record) &&
+                                std::ranges::none_of(taken, includes_it);
         if (is_counted && record->brief.create_index > victim.first().brief.create_index &&
             standing_of(*record) == victim.standing && std::ranges::count(victim.allocs, record) == 0)
             use.add(QuotaUse(*record->alloc), -1);

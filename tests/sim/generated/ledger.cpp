@@ -314,8 +314,12 @@ bool Ledger::has_cause_to_stop(const Attempt& attempt) {
         const auto& other = entry.second;
         if (other.job_id != attempt.job_id || (&other != &attempt && group.gang().empty())) return false;
         return std::ranges::any_of(attempt.alloc->job().task_groups(), [&](const model::TaskGroup& one) {
+            int64_t end = other.placed_at + one.max_run_duration();
+            // A gang's deadline is set when its placement is planned, shortly before that is stored.
+            if (const int64_t planned = attempt.alloc->gang().deadline(); planned > end - kSecond)
+                end = std::min(end, planned);
             return (one.name() == group.name() || !group.gang().empty()) && one.max_run_duration() > 0 &&
-                   world_.unix_now() >= other.placed_at + one.max_run_duration();
+                   world_.unix_now() >= end;
         });
     });
     const bool stops_itself = attempt.node_failed && group.disconnect().stop_on_client_after() > 0;
