@@ -39,13 +39,20 @@ uint64_t count_restarts(const model::Allocation& alloc) {
     return count;
 }
 
+// Returns for how long the shutdown delays can keep a task running after its restart was granted.
+int64_t delay_before_signal(const model::TaskGroup& group) {
+    int64_t longest = 0;
+    for (const auto& task : group.tasks()) longest = std::max(longest, task.shutdown_delay());
+    return group.shutdown_delay() + longest;
+}
+
 // Returns whether a slow client may still report the restart that was granted at `granted`. Until it does,
 // the allocation looks healthy without having recovered.
 bool awaits_restart_report(const AllocRecord& record, const model::TaskGroup& group, int64_t granted,
                            int64_t now) {
     constexpr int64_t kLateReportNs = kMinute;
     const int64_t age = now - granted;
-    return age >= 0 && age - group.shutdown_delay() < kLateReportNs && !record.brief.terminal() &&
+    return age >= 0 && age - delay_before_signal(group) < kLateReportNs && !record.brief.terminal() &&
            record.brief.create_time < granted && min_uptime(*record.alloc, now) + kProposalNs >= age;
 }
 
@@ -166,7 +173,7 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     for (const auto& [id, turn] : turns_)
         if (const auto other = state.alloc(id);
             other && id != record.brief.id && records_restarts(state) && restart_time(*other) == 0 &&
-            turn.settles_at + group.shutdown_delay() > mono && is_serving(state, *other) &&
+            turn.settles_at + delay_before_signal(group) > mono && is_serving(state, *other) &&
             count_restarts(*other->alloc) <= turn.restarts)
             about_to_restart.insert(id);
     // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
