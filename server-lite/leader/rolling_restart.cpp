@@ -118,6 +118,7 @@ void RollingRestart::record_progress(const JobId& id, const std::string& name) {
         const bool reported = turn != turns_.end() && count_restarts(*record->alloc) > turn->second.restarts;
         if (stored != 0 && !reported && awaits_restart_report(*record, *group, stored, now))
             kept.emplace(alloc_id, stored);
+        if (reported && turn->second.until_reported) kept.erase(alloc_id);
         const int64_t since = kept.contains(alloc_id) ? kept.at(alloc_id) : 0;
         if (since != stored) transitions[alloc_id].set_template_restart_time(since);
     }
@@ -171,10 +172,11 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     // An unproven allocation's restart uses no budget, but it must not seem to serve until that is reported.
     std::set<std::string_view> about_to_restart;
     for (const auto& [id, turn] : turns_)
-        if (const auto other = state.alloc(id);
-            other && id != record.brief.id && records_restarts(state) && restart_time(*other) == 0 &&
-            turn.settles_at + delay_before_signal(group) > mono && is_serving(state, *other) &&
-            count_restarts(*other->alloc) <= turn.restarts)
+        if (const auto other = state.alloc(id); other && id != record.brief.id && records_restarts(state) &&
+                                                (restart_time(*other) == 0 || turn.until_reported) &&
+                                                turn.settles_at + delay_before_signal(group) > mono &&
+                                                is_serving(state, *other) &&
+                                                count_restarts(*other->alloc) <= turn.restarts)
             about_to_restart.insert(id);
     // The deadline uses this leader's time alone, or all restarts would be overdue after an outage.
     StopBudget budget(state, job, group,
@@ -195,7 +197,9 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     // Further changes do not extend the deadline.
     if (const int64_t earlier = restart_time(record); earlier != 0 && by_template)
         return {.restart_time = earlier};
-    return {.restart_time = by_template && is_unproven(group, record, now) ? 0 : now};
+    if (!by_template || !is_unproven(group, record, now)) return {.restart_time = now};
+    // A drain or an update would otherwise rely on it.
+    return {.restart_time = is_serving(state, record) ? now : 0, .until_reported = true};
 }
 
 void RollingRestart::take(const std::string& alloc_id, Cause cause, const Done& done, int64_t waited) {
@@ -238,24 +242,26 @@ void RollingRestart::take(const std::string& alloc_id, Cause cause, const Done& 
     if (decision.restart_time != 0) desired.set_template_restart_time(decision.restart_time);
     if (has(*state, Feature::StopBudget)) command.mutable_alloc_transition()->set_decided_at(state->index);
     const int64_t settle = spec ? settle_time(*spec) : 0;
-    term_.propose(std::move(command), [this, group, alloc_id, settle, restarts = count_restarts(alloc),
-                                       done](const Result<uint64_t>& index) {
-        {
-            const std::lock_guard again(mutex_);
-            granting_.erase(group);
-            if (index) requests_.erase(alloc_id);
-            if (index) turns_[alloc_id] = {replica_.runtime.mono_now() + settle, restarts};
-        }
-        if (!index && index.error().code() != Code::Aborted) return done(index.error());
-        cluster::TakeTurnResponse response;
-        if (index) {
-            response.mutable_meta()->set_index(*index);
-        } else {
-            response.set_held_by(alloc_id);
-            response.set_reason(index.error().message());
-        }
-        done(std::move(response));
-    });
+    term_.propose(
+        std::move(command), [this, group, alloc_id, settle, restarts = count_restarts(alloc),
+                             until_reported = decision.until_reported, done](const Result<uint64_t>& index) {
+            {
+                const std::lock_guard again(mutex_);
+                granting_.erase(group);
+                if (index) requests_.erase(alloc_id);
+                if (index)
+                    turns_[alloc_id] = {replica_.runtime.mono_now() + settle, restarts, until_reported};
+            }
+            if (!index && index.error().code() != Code::Aborted) return done(index.error());
+            cluster::TakeTurnResponse response;
+            if (index) {
+                response.mutable_meta()->set_index(*index);
+            } else {
+                response.set_held_by(alloc_id);
+                response.set_reason(index.error().message());
+            }
+            done(std::move(response));
+        });
 }
 
 }  // namespace drover::server

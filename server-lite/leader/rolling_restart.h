@@ -32,7 +32,8 @@ class RollingRestart final : public Duty {
     struct Decision {
         std::string held_by = {};  // an allocation that must become healthy first; empty for a grant
         std::string reason = {};
-        int64_t restart_time = 0;  // to record with the grant; 0 if the restart holds no other back
+        int64_t restart_time = 0;     // to record with the grant; 0 if the restart holds no other back
+        bool until_reported = false;  // the record only says that the allocation is about to stop serving
     };
 
     // Watches the groups whose restarts an earlier leader granted.
@@ -56,8 +57,9 @@ class RollingRestart final : public Duty {
     };
     std::map<std::string, Request> requests_;  // that have not been granted, by allocation ID
     struct Turn {
-        int64_t settles_at;  // the monotonic time until which the allocation is unavailable
-        uint64_t restarts;   // of its tasks, before this one
+        int64_t settles_at;   // the monotonic time until which the allocation is unavailable
+        uint64_t restarts;    // of its tasks, before this one
+        bool until_reported;  // as in Decision
     };
     std::map<std::string, Turn> turns_;  // recently granted, by allocation ID
     // Task group -> allocation whose restart is granted but not yet committed.
