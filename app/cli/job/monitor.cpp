@@ -12,6 +12,7 @@
 #include "cli/output/show.h"
 #include "model/dependencies.h"
 #include "model/status.h"
+#include "proto/cluster/scaling.pb.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -42,6 +43,7 @@ class EvalMonitor {
     };
     void show_change(const std::string& what, const std::vector<Change>& changes);
     void show_end(const model::Evaluation& eval);
+    bool lowered_count(const model::Evaluation& eval);
     bool leaves_service_dead(const model::Evaluation& eval);
     Result<std::string> await_dependencies(const model::Evaluation& eval);
 
@@ -199,6 +201,16 @@ Result<std::string> EvalMonitor::await_dependencies(const model::Evaluation& eva
     return std::string();
 }
 
+bool EvalMonitor::lowered_count(const model::Evaluation& eval) {
+    cluster::JobScaleStatusResponse status;
+    if (!client_.get_message(job_path(eval.job_id(), "/scale"), status, {{"namespace", eval.namespace_()}}))
+        return false;
+    for (const auto& [name, group] : status.task_groups())
+        for (const auto& event : group.events())
+            if (event.eval_id() == eval.id()) return event.count() < event.previous_count();
+    return false;
+}
+
 // Returns true, and says why, if a command that should start a service has placed nothing, and all of its
 // allocations have failed.
 bool EvalMonitor::leaves_service_dead(const model::Evaluation& eval) {
@@ -212,6 +224,7 @@ bool EvalMonitor::leaves_service_dead(const model::Evaluation& eval) {
     if (!jobs || jobs->empty() || jobs->front().id() != eval.job_id() ||
         jobs->front().health().status() != "failed")
         return false;
+    if (command == "job scale" && lowered_count(eval)) return false;
     fail(
         in_,
         "Nothing was started: the job's allocations have failed, and its reschedule policy allows no attempt "
