@@ -281,13 +281,14 @@ Status NodeService::restart_plugin(const std::string& name) {
 
 // ---- requests
 
-Status NodeService::restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) {
+Status NodeService::restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks,
+                                  const std::string& requester) {
     DROVER_TRY(const auto found, runner(alloc_id));
     if (!task.empty() && all_tasks) {
         return make_error(Code::InvalidArgument, "Can't restart all tasks when a task name is set");
     }
-    return ask_when_connected<void>(found, [task, all_tasks](AllocRunner& alloc, auto answer) {
-        answer(alloc.restart(task, all_tasks));
+    return ask_when_connected<void>(found, [task, all_tasks, requester](AllocRunner& alloc, auto answer) {
+        answer(alloc.restart(task, all_tasks, requester));
     });
 }
 
@@ -305,10 +306,10 @@ Result<std::string> NodeService::pause_state(const std::string& alloc_id, const 
 }
 
 Status NodeService::signal_alloc(const std::string& alloc_id, const std::string& task,
-                                 const std::string& signal) {
+                                 const std::string& signal, const std::string& requester) {
     DROVER_TRY(const auto found, runner(alloc_id));
-    return ask_when_connected<void>(found, [task, signal](AllocRunner& alloc, auto answer) {
-        alloc.signal(task, signal.empty() ? "SIGKILL" : signal, std::move(answer));
+    return ask_when_connected<void>(found, [task, signal, requester](AllocRunner& alloc, auto answer) {
+        alloc.signal(task, signal.empty() ? "SIGKILL" : signal, std::move(answer), requester);
     });
 }
 

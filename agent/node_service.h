@@ -78,9 +78,10 @@ class NodeService : public ports::NodePort {
     Status pause_task(const std::string& alloc_id, const std::string& task,
                       std::optional<bool> paused) override;
     Result<std::string> pause_state(const std::string& alloc_id, const std::string& task) override;
-    Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) override;
-    Status signal_alloc(const std::string& alloc_id, const std::string& task,
-                        const std::string& signal) override;
+    Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks,
+                         const std::string& requester) override;
+    Status signal_alloc(const std::string& alloc_id, const std::string& task, const std::string& signal,
+                        const std::string& requester) override;
     Result<std::unique_ptr<ports::ExecSession>> exec(const ports::ExecRequest& request) override;
     Result<std::unique_ptr<ports::ExecSession>> forward_port(const ports::PortRequest& request) override;
     Result<std::unique_ptr<ports::ExecSession>> upload(const ports::UploadRequest& request) override;

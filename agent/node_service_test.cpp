@@ -71,8 +71,8 @@ TEST_F(NodeServiceTest, ARestartWaitsWhileANewAgentTakesTheAllocationOver) {
     };
     boot();
     NodeService service(sources());
-    auto answer =
-        std::async(std::launch::async, [&] { return service.restart_alloc(alloc_.id(), "server", false); });
+    auto answer = std::async(std::launch::async,
+                             [&] { return service.restart_alloc(alloc_.id(), "server", false, "User"); });
     EXPECT_EQ(answer.wait_for(std::chrono::milliseconds(100)), std::future_status::timeout);
     go.set_value();
     const Status status = answer.get();

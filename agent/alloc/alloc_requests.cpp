@@ -13,7 +13,7 @@ const TaskRunner* AllocRunner::find(const std::string& task) const {
     return found == tasks_.end() ? nullptr : found->second.get();
 }
 
-Status AllocRunner::restart(const std::string& task, bool all_tasks) {
+Status AllocRunner::restart(const std::string& task, bool all_tasks, std::string_view requester) {
     using Phase = AllocMachine::Phase;
     DROVER_CHECK(begun());
     if (machine_.wanted() != Wanted::Run) {
@@ -31,7 +31,7 @@ Status AllocRunner::restart(const std::string& task, bool all_tasks) {
         const auto phase = tasks_.at(task)->machine().record().phase();
         if (phase != client::RUNNING && phase != client::DELAY)
             return make_error(Code::FailedPrecondition, "Task not running");
-        input(alloc_event::Restart{{task}, "User requested task to restart", false});
+        input(alloc_event::Restart{{task}, fmt::format("{} requested task to restart", requester), false});
         return {};
     }
     std::vector<std::string> names;
@@ -39,7 +39,7 @@ Status AllocRunner::restart(const std::string& task, bool all_tasks) {
         if (all_tasks || runner->machine().record().state().state() == model::kTaskStateRunning)
             names.push_back(name);
     input(alloc_event::Restart{
-        names, all_tasks ? "User requested all tasks to restart" : "User requested running tasks to restart",
+        names, fmt::format("{} requested {} tasks to restart", requester, all_tasks ? "all" : "running"),
         all_tasks});
     return {};
 }
@@ -82,10 +82,10 @@ Status AllocRunner::begun() const {
     return make_error(Code::Unavailable, "allocation {:?} is being set up", id_);
 }
 
-void AllocRunner::signal(const std::string& task, const std::string& signal,
-                         std::function<void(Status)> done) {
+void AllocRunner::signal(const std::string& task, const std::string& signal, std::function<void(Status)> done,
+                         std::string_view requester) {
     if (Status now = begun(); !now) return done(std::move(now));
-    const std::string reason = "User requested the signal";
+    const std::string reason = fmt::format("{} requested the signal", requester);
     if (!task.empty()) {
         const auto found = tasks_.find(task);
         if (found == tasks_.end()) return done(make_error(Code::NotFound, "Task not found"));

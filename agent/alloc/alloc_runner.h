@@ -77,11 +77,12 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
 
     // For the API; an empty task means all of them. NotFound for an unknown task; Unavailable, to be asked
     // again, until the hooks are ready.
-    Status restart(const std::string& task, bool all_tasks);
+    Status restart(const std::string& task, bool all_tasks, std::string_view requester = "User");
     Status pause(const std::string& task,
                  std::optional<bool> paused);  // of one task; none: as its schedule says
     Result<std::string> pause_state(const std::string& task) const;
-    void signal(const std::string& task, const std::string& signal, std::function<void(Status)> done);
+    void signal(const std::string& task, const std::string& signal, std::function<void(Status)> done,
+                std::string_view requester = "User");
     Result<std::unique_ptr<ports::ExecSession>> exec(const std::string& task,
                                                      const sdk::ExecRequest& request) override;
     using Samples = std::map<std::string, sdk::TaskStats>;

@@ -32,9 +32,9 @@ void redirect(int stream, const std::string& path, int flags) {
 
 void load_environment() {
     for (const auto& [name, value] : decode_entries(read_text(secrets_path(kEnvironmentFile)))) {
-        if (name.starts_with('.'))
-            continue;  // a secret for steps, which `env` must not print
-                       // These may exist only on the submitter's machine.
+        if (name == kLimitsEntry) apply_limits(value);
+        if (name.starts_with('.')) continue;  // also a secret for steps, which `env` must not print
+        // These may exist only on the submitter's machine.
         const bool is_directory = name == "TMPDIR" || name == "XDG_RUNTIME_DIR";
         // trusted path: checked as the task
         if (!is_directory || ::access(value.c_str(), W_OK) == 0) ::setenv(name.c_str(), value.c_str(), 1);

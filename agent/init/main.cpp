@@ -2,8 +2,10 @@
 //   drover-init run COMMAND...                    runs the task
 //   drover-init exec COMMAND...                   becomes a command with the task's private environment
 //   drover-init signal all|command|steps NUMBER   asks the running init to send a signal
+//   drover-init attach session                    connects its standard streams to the running init's session
 #include <fcntl.h>
 #include <sys/prctl.h>
+#include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -16,6 +18,8 @@
 
 #include "agent/init/command.h"
 #include "agent/init/processes.h"
+#include "agent/init/session.h"
+#include "agent/init/sockets.h"
 #include "base/fd.h"
 
 namespace drover::init {
@@ -37,23 +41,26 @@ class Init {
     int run(char** argv) {
         sigfillset(&signals_);
         ::sigprocmask(SIG_BLOCK, &signals_, nullptr);
+        signal_events_.reset(::signalfd(-1, &signals_, SFD_CLOEXEC | SFD_NONBLOCK));
         ::prctl(PR_SET_CHILD_SUBREAPER, 1);
         for (const char* path : {"/var", "/var/tmp"})
             ::mkdir(path, 0777);  // trusted path: created as the task
         open_streams(settings_);
+        const auto session = settings_["session"];
+        if (session == "terminal") session_.emplace(Session::Kind::Terminal);
+        if (session == "pipes") session_.emplace(Session::Kind::Pipes);
         report();  // the command may look for this process at once
-        command_ = ::fork();
-        if (command_ < 0) fail("cannot fork");
-        if (command_ == 0) {
-            ::setpgid(0, 0);
-            ::sigprocmask(SIG_UNBLOCK, &signals_, nullptr);
-            exec_command(argv);
-        }
+        if (session.empty()) start(argv);
         // The kernel drops a request that arrives before this process has blocked its signal.
         if (!read_text(secrets_path(kStopFile)).empty()) stop();
+        // An idle member of a gang only holds its resources.
+        while (command_ == 0 && !kill_at_)
+            session_ && session_->has_had_viewer() ? start(argv) : await_event();
+        if (command_ == 0 && !exit_code_) exit_code_ = 128 + number("kill_signal");
         // During a stop, a script's programs may save their work after the script has ended.
         while (reap() && (!exit_code_ || kill_at_)) await_event();
         signal_all(SIGKILL);
+        deliver_output();
         const int64_t kills = report().memory_kills;
         explain(kills);
         if (exit_code_ == 0 && kills > 0 && settings_.contains("memory_kills_fail")) return 128 + SIGKILL;
@@ -62,6 +69,36 @@ class Init {
 
  private:
     int number(const char* name) { return static_cast<int>(to_number(settings_[name])); }
+
+    void start(char** argv) {
+        command_ = ::fork();
+        if (command_ < 0) fail("cannot fork");
+        if (command_ == 0) {
+            session_ ? session_->enter() : static_cast<void>(::setpgid(0, 0));
+            ::sigprocmask(SIG_UNBLOCK, &signals_, nullptr);
+            exec_command(argv);
+        }
+        if (session_) session_->close_command_ends();
+    }
+
+    void deliver_output() {
+        const auto may_wait = [&] {
+            const auto& viewer = session_->abandonment();
+            return !viewer.is_due() &&
+                   (!kill_at_ || (viewer.has_recent_contact() && Clock::now() < *kill_at_));
+        };
+        if (!session_) return;
+        for (session_->transfer(); session_->has_undelivered_output() && may_wait();) await_event();
+    }
+
+    // The command must not take the loss of its viewer for the end of its input, and succeed.
+    void end_abandoned_session() {
+        if (!session_ || !session_->abandonment().is_due() || kill_at_) return;
+        std::fprintf(stderr, "no terminal was connected for %ld seconds\n",
+                     session_->abandonment().limit_seconds());
+        stop();
+        if (!exit_code_) exit_code_ = 128 + SIGHUP;
+    }
 
     // Returns true if children are left.
     bool reap() {
@@ -77,22 +114,30 @@ class Init {
         const auto now = Clock::now();
         if (now >= report_at_) report();
         if (kill_at_ && now >= *kill_at_) signal_all(SIGKILL);
-        const timespec pause = kill_at_ ? timespec{0, 50'000'000} : timespec{1, 0};
-        siginfo_t info{};
-        const int signal = ::sigtimedwait(&signals_, &info, &pause);
+        std::vector<pollfd> entries = {{signal_events_.get(), POLLIN, 0}};
+        if (session_) session_->add_wait_entries(entries);
+        ::poll(entries.data(), entries.size(), kill_at_ ? 50 : session_ ? 250 : 1000);
+        if (session_) session_->transfer();
+        end_abandoned_session();
+        if (signalfd_siginfo info{}; ::read(signal_events_.get(), &info, sizeof info) > 0)
+            handle_signal(info);
+    }
+
+    void handle_signal(const signalfd_siginfo& info) {
+        const auto signal = static_cast<int>(info.ssi_signo);
         if (signal == kStopRequest)
             stop();
         else if (signal == kWarnRequest)
             warn(settings_["warn"], number("warning_signal"));
-        else if (signal == SIGRTMIN && info.si_code == SI_QUEUE)
-            send(kTargets[static_cast<size_t>(info.si_int / NSIG) % kTargets.size()], info.si_int % NSIG);
-        else if (signal > 0 && signal != SIGCHLD)
+        else if (signal == SIGRTMIN && info.ssi_code == SI_QUEUE)
+            send(kTargets[static_cast<size_t>(info.ssi_int / NSIG) % kTargets.size()], info.ssi_int % NSIG);
+        else if (signal != SIGCHLD && !(session_ && signal == SIGPIPE))  // from a write to the command
             send("command", signal);
     }
 
     void send(std::string_view target, int signal) const {
         if (target == "all") signal_all(signal);
-        if (target == "command" && !exit_code_) ::kill(command_, signal);
+        if (target == "command" && command_ != 0 && !exit_code_) ::kill(command_, signal);
         if (target == "steps")
             for (const auto& process : task_processes())
                 if (process.name == kStepProcessName) ::sigqueue(process.pid, SIGRTMIN, {signal});
@@ -117,6 +162,7 @@ class Init {
         kill_at_ =
             Clock::now() + std::chrono::milliseconds(to_number(settings_["kill_timeout_ms"]) - kExplainMs);
         signal_all(number("kill_signal"));
+        if (session_ && session_->is_terminal()) send("command", SIGHUP);  // a shell ignores the others
         signal_all(SIGCONT);
     }
 
@@ -146,6 +192,8 @@ class Init {
 
     Entries settings_;
     sigset_t signals_{};
+    UniqueFd signal_events_;
+    std::optional<Session> session_;
     pid_t command_ = 0;
     std::optional<int> exit_code_;
     std::optional<Clock::time_point> kill_at_;
@@ -178,8 +226,11 @@ int main(int argc, char** argv) {
         ::umask(static_cast<mode_t>(std::strtoul(settings["umask"].c_str(), nullptr, 8)));
     if (mode == "run") return Init(std::move(settings)).run(argv + 2);
     if (mode == "exec") exec_command(argv + 2);
+    if (mode == "attach") return relay_session();
     if (mode == "signal" && argc == 4) return request_signal(argv[2], to_number(argv[3]));
-    std::fputs("usage: drover-init run COMMAND... | exec COMMAND... | signal all|command|steps NUMBER\n",
-               stderr);
+    std::fputs(
+        "usage: drover-init run COMMAND... | exec COMMAND... | signal all|command|steps NUMBER | attach "
+        "session\n",
+        stderr);
     return 2;
 }

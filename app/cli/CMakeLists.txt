@@ -162,6 +162,7 @@ drover_room(NAME cli_submit ROOM cli PCH FULL
     submit/interrupt_handler.cpp
     submit/job_logs.cpp
     submit/log_copy.cpp
+    submit/node_offer.cpp
     submit/run_gpus.cpp
     submit/run_job_file.cpp
     submit/run_output.cpp
@@ -180,14 +181,20 @@ drover_room(NAME cli_slurm ROOM cli PCH FULL
   SRCS
     slurm/columns.cpp
     slurm/commands.cpp
+    slurm/job_container.cpp
     slurm/job_control.cpp
+    slurm/job_dependencies.cpp
     slurm/job_fields.cpp
     slurm/job_lists.cpp
     slurm/job_request.cpp
+    slurm/job_resources.cpp
     slurm/job_rows.cpp
     slurm/job_shape.cpp
+    slurm/job_update.cpp
     slurm/option_table.cpp
     slurm/options.cpp
+    slurm/pmi_server.cpp
+    slurm/resource_limits.cpp
     slurm/sbatch.cpp
     slurm/sinfo.cpp
     slurm/srun.cpp
@@ -241,7 +248,7 @@ if(TARGET drover_agent AND TARGET drover_server-lite)
   set_target_properties(drover PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
   install(TARGETS drover RUNTIME DESTINATION bin)
   file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/libexec/drover/slurm)
-  foreach(command sacct sacctmgr sbatch scancel scontrol sinfo squeue srun)
+  foreach(command sacct sacctmgr salloc sbatch scancel scontrol sinfo squeue srun)
     file(CREATE_LINK ../../../bin/drover ${CMAKE_BINARY_DIR}/libexec/drover/slurm/${command} SYMBOLIC)
   endforeach()
   install(DIRECTORY ${CMAKE_BINARY_DIR}/libexec/drover/slurm DESTINATION libexec/drover)
@@ -265,6 +272,7 @@ drover_fuzz(NAME slurm_options DEPS base LIBS re2
     slurm/option_table.cpp
     slurm/options.cpp
     slurm/options_fuzz.cpp
+    slurm/pmi_server.cpp
 )
 drover_test(NAME cli_golden PCH FULL LABEL golden SRCS golden_test.cpp output_golden_test.cpp reference_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_var PCH FULL SRCS var/var_test.cpp testing/main.cpp DEPS cli api server-lite)

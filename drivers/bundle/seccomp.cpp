@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <algorithm>
+#include <array>
 #include <cerrno>
 
 #include "base/files.h"
@@ -105,6 +106,22 @@ std::string default_seccomp_profile(const std::vector<std::string>& capabilities
     return dump_json_or_throw(json{{"defaultAction", "SCMP_ACT_ALLOW"},
                                    {"architectures", architectures()},
                                    {"syscalls", std::move(rules)}});
+}
+
+std::string with_user_namespaces(const std::string& profile) {
+    constexpr auto kAllowed = std::to_array<std::string_view>(
+        {"clone", "fsconfig", "fsmount", "fsopen", "fspick", "mount", "mount_setattr", "move_mount",
+         "open_tree", "pivot_root", "setns", "umount", "umount2", "unshare"});
+    auto parsed = try_parse_json(profile);
+    json rules = json::array();
+    for (auto& one : parsed["syscalls"]) {
+        auto names = one["names"].get<std::vector<std::string>>();
+        std::erase_if(names, [&](const std::string& name) { return std::ranges::contains(kAllowed, name); });
+        one["names"] = names;
+        if (!names.empty()) rules.push_back(one);
+    }
+    parsed["syscalls"] = std::move(rules);
+    return dump_json_or_throw(parsed);
 }
 
 std::string without_setuid_files(const std::string& profile) {

@@ -11,6 +11,9 @@ namespace drover::drivers::oci {
 
 // OCI's linux.seccomp as JSON text. A task with a capability ("CAP_SYS_ADMIN", ...) keeps the calls it is for.
 std::string default_seccomp_profile(const std::vector<std::string>& capabilities);
+// Allows a task of a default profile to create user namespaces. It also allows the calls for mounts, which
+// the kernel still refuses outside such a namespace.
+std::string with_user_namespaces(const std::string& profile);
 
 // Adds rules to a default profile that keep a task from setting the setuid bit, except through
 // fchmodat2 and openat2.

@@ -254,6 +254,13 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
         device.uid = bundle.uid;
         bundle.devices.push_back(std::move(device));
     }
+    // Apptainer mounts its images with FUSE.
+    if (task.user_namespaces &&
+        std::ranges::count(task.devices, "/dev/fuse", &sdk::DeviceNode::task_path) == 0)
+        if (auto fuse = device_node({"/dev/fuse", "/dev/fuse", "rw"})) {
+            fuse->uid = bundle.uid;
+            bundle.devices.push_back(std::move(*fuse));
+        }
     if (!config.work_dir.empty()) bundle.work_dir = config.work_dir;
     if (bundle.work_dir[0] != '/')
         return make_error(Code::InvalidArgument, "work_dir: must be an absolute path, found \"{}\"", bundle.work_dir);
@@ -261,6 +268,8 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
     if (!task.env.contains("PATH")) bundle.env.push_back(std::string("PATH=") + kDefaultPath);
 
     DROVER_CHECK(add_confinement(config, plugin, bundle));
+    if (task.user_namespaces && (plugin.seccomp_profile.empty() || plugin.seccomp_profile == "default"))
+        bundle.seccomp = with_user_namespaces(bundle.seccomp);
     bundle.shm_bytes = shared_memory_bytes(task.resources);
     if (gets_unlimited_memlock(task) &&
         std::ranges::count(bundle.rlimits, "RLIMIT_MEMLOCK", &Rlimit::type) == 0)

@@ -35,6 +35,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     next_launch.cpp
     node_conditions.cpp
     own_fields.cpp
+    partitions.cpp
     plugin_permissions.cpp
     readable.cpp
     resources.cpp

@@ -40,7 +40,10 @@ std::string scalar_text(const Message& message, const FieldDescriptor* field) {
     const Reflection* reflection = message.GetReflection();
     bool null = field->has_presence() && !reflection->HasField(message, field) &&
                 field->options().GetExtension(as_json).nullable();
-    if (null) return "";
+    // A setting that Nomad lacks appears only where it is used.
+    const bool is_unused =
+        field->options().GetExtension(not_in_nomad) && !reflection->HasField(message, field);
+    if (null || is_unused) return "";
     switch (field->cpp_type()) {
         case FieldDescriptor::CPPTYPE_BOOL:
             return reflection->GetBool(message, field) ? "true" : "false";

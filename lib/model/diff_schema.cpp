@@ -18,8 +18,8 @@ const Names& skipped() {
     static const Names table{
         {"Job",
          {"id", "status", "status_description", "version", "stable", "create_index", "modify_index",
-          "job_modify_index", "update", "submit_time", "nomad_token_id", "submitter", "run_number",
-          "private_environment", "version_tag", "reschedule", "migrate", "task_groups"}},
+          "job_modify_index", "update", "submit_time", "nomad_token_id", "submitter", "owner_identity",
+          "run_number", "private_environment", "version_tag", "reschedule", "migrate", "task_groups"}},
         {"TaskGroup", {"name", "tasks"}},
         {"Task", {"name", "restart_policy"}},
         {"UpdateStrategy", {"stagger", "replaces_all"}},

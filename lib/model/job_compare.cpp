@@ -158,6 +158,7 @@ std::string spec_bytes(Job job) {
     job.clear_submit_time();
     job.clear_nomad_token_id();
     job.clear_submitter();
+    job.clear_owner_identity();
     job.clear_run_number();
     return stable_bytes(job);
 }

@@ -196,15 +196,25 @@ void check_dependencies(const Job& job, Findings& findings) {
     if (!job.dependencies().empty() && job.type() == kJobTypeSystem)
         findings.add("a {} job cannot have dependencies: expected type service, batch or sysbatch",
                      job.type());
-    std::set<std::string_view> seen;
+    if ((job.singleton() || !job.start_after().empty() || !job.partition().empty()) &&
+        job.type() != kJobTypeBatch)
+        findings.add("partition, singleton and start_after are for batch jobs, this is a {} job", job.type());
+    if (!job.start_after().empty() && earliest_start(job) <= 0)
+        findings.add("start_after is {:?}, expected a time such as 2030-01-31T18:00:00Z", job.start_after());
+    const bool is_array = job.task_groups_size() == 1 && job.task_groups(0).has_max_concurrent() &&
+                          !is_periodic(job) && !is_parameterized(job);
+    std::set<std::pair<std::string_view, int64_t>> seen;
     for (const auto& dependency : job.dependencies()) {
         const auto& id = dependency.job_id();
         if (id.empty()) findings.add("a dependency has no job ID");
         if (id == job.id()) findings.add("dependency {:?} is a cycle: a job cannot depend on itself", id);
-        if (!seen.insert(id).second) findings.add("dependency {:?} is listed twice: remove one", id);
-        if (!one_of(dependency.after(), {kAfterSuccess, kAfterFailure, kAfterAny}))
-            findings.add("dependency {:?}: after is {:?}, expected success, failure or any", id,
+        if (!seen.emplace(id, dependency.has_index() ? dependency.index() : -1).second)
+            findings.add("dependency {:?} is listed twice: remove one", id);
+        if (!one_of(dependency.after(), {kAfterSuccess, kAfterFailure, kAfterAny, kAfterStart}))
+            findings.add("dependency {:?}: after is {:?}, expected success, failure or any, or start", id,
                          dependency.after());
+        if (dependency.paired() && (!is_array || dependency.has_index()))
+            findings.add("dependency {:?}: paired needs an array with one group, and no index", id);
     }
 }
 

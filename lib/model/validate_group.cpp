@@ -195,6 +195,14 @@ Findings check_run_fields(const Job& job, const TaskGroup& group) {
                 task.name());
         if (!warn.empty() && warn != "all" && warn != "command" && warn != "steps")
             findings.add("task {:?}: init.warn is {:?}, expected all, command or steps", task.name(), warn);
+        if (const auto& session = task.init().session(); !session.empty()) {
+            if (session != "terminal" && session != "pipes")
+                findings.add("task {:?}: init.session is {:?}, expected terminal or pipes", task.name(),
+                             session);
+            if (!task.init().input().empty() || !task.init().output().empty() || !task.init().error().empty())
+                findings.add("task {:?}: init.session cannot be combined with input, output or error",
+                             task.name());
+        }
         if (mask.size() > 4 || mask.find_first_not_of("01234567") != std::string::npos)
             findings.add("task {:?}: init.umask is {:?}, expected an octal number such as 027", task.name(),
                          mask);

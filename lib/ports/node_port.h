@@ -112,9 +112,11 @@ class NodePort {
     virtual void add_metrics(const MetricsScope& /*sight*/, cluster::MetricsResponse& /*out*/) {}
 
     // An empty task means all tasks of the allocation.
-    virtual Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) = 0;
+    // The tasks' events name the `requester`, such as "User".
+    virtual Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks,
+                                 const std::string& requester) = 0;
     virtual Status signal_alloc(const std::string& alloc_id, const std::string& task,
-                                const std::string& signal) = 0;
+                                const std::string& signal, const std::string& requester) = 0;
     // Overrules the task's schedule, if it has one; without `paused` that decides again.
     virtual Status pause_task(const std::string& alloc_id, const std::string& task,
                               std::optional<bool> paused) = 0;

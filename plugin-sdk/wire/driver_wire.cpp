@@ -291,6 +291,7 @@ void to_proto(const TaskConfig& in, driverpb::TaskConfig* out) {
     out->mutable_cdi_devices()->Assign(in.cdi_devices.begin(), in.cdi_devices.end());
     out->set_isolation(static_cast<driverpb::IsolationLevel>(in.isolation));
     out->set_scratch_dir(in.scratch_dir);
+    out->set_user_namespaces(in.user_namespaces);
     if (in.account) to_proto(*in.account, out->mutable_account());
     to_proto(in.resources, out->mutable_resources());
     for (const Mount& mount : in.mounts) {
@@ -339,6 +340,7 @@ TaskConfig from_proto(const driverpb::TaskConfig& in) {
     out.cdi_devices.assign(in.cdi_devices().begin(), in.cdi_devices().end());
     out.isolation = isolation_from_proto(in.isolation());
     out.scratch_dir = in.scratch_dir();
+    out.user_namespaces = in.user_namespaces();
     if (in.has_account()) out.account = from_proto(in.account());
     out.resources = from_proto(in.resources());
     for (const driverpb::Mount& mount : in.mounts()) {

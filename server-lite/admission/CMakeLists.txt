@@ -5,6 +5,7 @@ drover_server_module(
     input.cpp
     memory_rules.cpp
     namespace_rules.cpp
+    partitions.cpp
     rules.cpp
     run_settings.cpp
 )

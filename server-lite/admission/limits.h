@@ -12,6 +12,7 @@ inline constexpr size_t kJobValuesMax =
 inline constexpr size_t kViolationsMax = 10;  // reported per policy or namespace
 inline constexpr size_t kViolationCharactersMax = 1000;
 inline constexpr int kSharedVolumesMax = 32;   // in a namespace's `runs` block
+inline constexpr int kPartitionsMax = 100;     // of a namespace
 inline constexpr int kIsolatedStoredMb = 512;  // what an isolated namespace may store, unless its quota says
 
 }  // namespace drover::server::admission

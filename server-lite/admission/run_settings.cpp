@@ -5,8 +5,10 @@
 #include "base/strings.h"
 #include "model/image_tasks.h"
 #include "model/job_compare.h"
+#include "model/partitions.h"
 #include "model/status.h"
 #include "server-lite/admission/limits.h"
+#include "server-lite/admission/partitions.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
 
@@ -14,12 +16,6 @@ namespace drover::server::admission {
 namespace {
 
 constexpr std::string_view kNoNewPrivileges = "no-new-privileges";
-
-// Returns null if the token is not listed.
-const std::string* mapped_user(const model::Namespace& ns, const std::string& submitter) {
-    const auto found = ns.runs().users().find(submitter);
-    return found == ns.runs().users().end() ? nullptr : &found->second;
-}
 
 bool is_numeric_user(const std::string& user) {
     const auto ids = split(user, ':');
@@ -51,15 +47,17 @@ Status validate_shared_path(const std::string& path) {
 }
 
 Status check_time_limits(const model::Namespace& ns, const model::Job& job) {
-    const int64_t most = ns.runs().max_time_limit();
+    const int64_t most = model::run_limits_in(ns, job.partition()).max_time_limit();
+    const auto limited = most == ns.runs().max_time_limit() ? fmt::format("namespace {:?}", ns.name())
+                                                            : fmt::format("partition {:?}", job.partition());
     if (most == 0 || !model::runs_to_completion(job.type())) return {};
     for (const auto& group : job.task_groups())
         if (group.max_run_duration() > most)
-            return make_error(
-                Code::InvalidArgument,
-                "group {:?} has a time limit (max_run_duration) of {}, but namespace {:?} allows at "
-                "most {}: lower it, or ask an operator to raise max_time_limit",
-                group.name(), format_duration(group.max_run_duration()), ns.name(), format_duration(most));
+            return make_error(Code::InvalidArgument,
+                              "group {:?} has a time limit (max_run_duration) of {}, but {} allows at "
+                              "most {}: lower it, or ask an operator to raise max_time_limit",
+                              group.name(), format_duration(group.max_run_duration()), limited,
+                              format_duration(most));
     return {};
 }
 
@@ -109,10 +107,9 @@ Status check_task_user(const model::Task& task, const std::string& user) {
     return {};
 }
 
-// A workload does not qualify: it may run someone else's code for its submitter.
+// A workload does not qualify: it may run someone else's code for its owner.
 bool may_use_private_environment(const State& state, const Caller& caller, const model::Job& job) {
-    return caller.rights.management() ||
-           (!caller.workload && job.private_environment().owner() == submitter_of(state, caller));
+    return !caller.workload && owns(person_of(state, caller), job);
 }
 
 Status check_users(const model::Namespace& ns, const std::string& submitter, bool management,
@@ -133,18 +130,9 @@ Status check_users(const model::Namespace& ns, const std::string& submitter, boo
     return {};
 }
 
-// Where tokens map to Unix users, only a token that may choose any user can leave a run to its owner's.
-bool may_adjust_for_owner(const State& state, const Caller& caller, const model::Job& stored) {
-    const bool is_owner = !caller.workload && stored.submitter() == submitter_of(state, caller);
-    if (!is_run(stored) || stored.submitter().empty() || is_owner) return false;
-    const auto ns = state.namespaces.get(stored.namespace_());
-    return !ns || ns->runs().users().empty() ||
-           (caller.rights.management() && !mapped_user(*ns, submitter_of(state, caller)));
-}
-
 // Fills in what admission added to the stored version, and its job file therefore lacks.
 model::Job with_owner_of(const model::Job& stored, model::Job job) {
-    job.set_submitter(stored.submitter());
+    set_owner({stored.submitter(), stored.owner_identity()}, job);
     job.clear_private_environment();
     if (stored.has_private_environment()) *job.mutable_private_environment() = stored.private_environment();
     for (auto& group : *job.mutable_task_groups()) {
@@ -160,7 +148,7 @@ model::Job with_owner_of(const model::Job& stored, model::Job job) {
 }
 
 // Returns true if the versions differ at most in their time limits, their priority and being stopped.
-bool is_adjustment(model::Job before, model::Job after) {
+bool runs_the_same(model::Job before, model::Job after) {
     for (auto* job : {&before, &after}) {
         job->clear_stop();
         job->clear_priority();
@@ -170,15 +158,40 @@ bool is_adjustment(model::Job before, model::Job after) {
     return !model::spec_changed(before, after);
 }
 
-}  // namespace
-
-std::string submitter_of(const State& state, const Caller& caller) {
-    if (!has(state, Feature::Runs)) return "";
-    if (caller.token)
-        return caller.token->name().empty() ? caller.token->accessor_id() : caller.token->name();
-    const auto record = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
-    return record ? record->job->submitter() : "";
+// A job that was read from the API names the Unix user that admission gave it.
+void drop_owners_user(const State& state, const model::Job& stored, model::Job& job) {
+    const auto ns = state.namespaces.get(stored.namespace_());
+    const auto* user = ns ? mapped_user(*ns, owner_name(stored)) : nullptr;
+    for (auto& group : *job.mutable_task_groups())
+        for (auto& task : *group.mutable_tasks())
+            if (user != nullptr && task.user() == *user) task.set_user("");
 }
+
+// The ID of a run that has ended is free for anyone, as long as no environment is lost by accident.
+Status check_takeover(const State& state, const Caller& caller, OwnerIntent intent,
+                      const model::Job& stored) {
+    const bool ended = has_ended(state, stored);
+    if (!ended) DROVER_CHECK(check_run_access(state, caller, stored));
+    const auto ns = state.namespaces.get(stored.namespace_());
+    const auto user_of = [&](const std::string& name) {
+        const auto* user = ns ? mapped_user(*ns, name) : nullptr;
+        return user != nullptr ? *user : "";
+    };
+    const auto user = user_of(owner_name(stored));
+    const bool loses_user = !ended && !user.empty() && user != user_of(person_of(state, caller).name);
+    const bool loses_environment = stored.has_private_environment() && !(ended && intent.brings_environment);
+    if (intent.takes_over || !(loses_user || loses_environment)) return {};
+    return make_error(
+        Code::PermissionDenied, ErrorReason::NotRunOwner,
+        "Permission denied: run {:?} belongs to {:?}, and this change would start it again without "
+        "its {}. Change only its time limit or priority, or use `drover job run -take-over`",
+        stored.id(), owner_name(stored),
+        !loses_user         ? "private environment"
+        : loses_environment ? "Unix user and private environment"
+                            : "Unix user");
+}
+
+}  // namespace
 
 Status validate_run_settings(const model::NamespaceRuns& settings) {
     if (settings.volumes_size() > kSharedVolumesMax)
@@ -204,6 +217,7 @@ Status validate_run_settings(const model::NamespaceRuns& settings) {
     if (most > 0 && usual > most)
         return make_error(Code::InvalidArgument, "default_time_limit is {}, but max_time_limit is only {}",
                           format_duration(usual), format_duration(most));
+    DROVER_CHECK(validate_partitions(settings));
     for (const auto& [token, user] : settings.users()) {
         if (token.empty()) return Error(Code::InvalidArgument, "users has an empty token name");
         if (!is_valid_user(user))
@@ -226,9 +240,7 @@ bool is_shared_volume(const State& state, const std::string& ns, const model::Vo
 void add_default_time_limits(const State& state, model::Job& job) {
     const auto ns = state.namespaces.get(job.namespace_());
     if (!ns || !model::runs_to_completion(job.type())) return;
-    const auto& settings = ns->runs();
-    const int64_t limit =
-        settings.default_time_limit() > 0 ? settings.default_time_limit() : settings.max_time_limit();
+    const int64_t limit = model::run_limits_in(*ns, job.partition()).default_time_limit();
     if (limit == 0) return;
     for (auto& group : *job.mutable_task_groups())
         if (!group.has_max_run_duration()) group.set_max_run_duration(limit);
@@ -237,7 +249,7 @@ void add_default_time_limits(const State& state, model::Job& job) {
 void apply_run_settings(const State& state, const Caller& caller, model::Job& job) {
     add_default_time_limits(state, job);
     const auto ns = state.namespaces.get(job.namespace_());
-    const auto* user = ns ? mapped_user(*ns, submitter_of(state, caller)) : nullptr;
+    const auto* user = ns ? mapped_user(*ns, person_of(state, caller).name) : nullptr;
     if (!user) return;
     for (auto& group : *job.mutable_task_groups())
         for (auto& task : *group.mutable_tasks()) {
@@ -259,7 +271,10 @@ Status check_run_settings(const State& state, const Caller& caller, const model:
                     "group {:?} has no time limit, but namespace {:?} requires one: submit the job "
                     "again",
                     group.name(), ns->name());
-    return check_users(*ns, submitter_of(state, caller), caller.rights.management(), job);
+    const auto person = person_of(state, caller);
+    const bool acts_for_owner =
+        caller.rights.management() && is_run(job) && !job.submitter().empty() && !owns(person, job);
+    return acts_for_owner ? Status() : check_users(*ns, person.name, caller.rights.management(), job);
 }
 
 Status recheck_run_settings(const State& state, const model::Namespace& ns, const model::Job& job) {
@@ -271,35 +286,41 @@ Status recheck_run_settings(const State& state, const model::Namespace& ns, cons
     return check_users(ns, name, token && token->type() == "management", job);
 }
 
-bool assign_owner(const State& state, const Caller& caller, model::Job& job) {
+Status assign_owner(const State& state, const Caller& caller, OwnerIntent intent, model::Job& job) {
     add_default_time_limits(state, job);
     const auto stored = state.job(job.namespace_(), job.id());
-    if (stored && may_adjust_for_owner(state, caller, *stored))
-        if (auto adjusted = with_owner_of(*stored, job); is_adjustment(*stored, adjusted)) {
-            job = std::move(adjusted);
-            return true;
+    const bool is_own = stored && may_use_private_environment(state, caller, *stored);
+    if (stored && is_run(*stored) && !is_own) {
+        const bool may_keep_owner = !intent.takes_over && !intent.brings_environment &&
+                                    !stored->submitter().empty() && has_run_access(state, caller, *stored);
+        if (auto kept = with_owner_of(*stored, job); may_keep_owner && runs_the_same(*stored, kept)) {
+            job = std::move(kept);
+            return {};
         }
-    job.set_submitter(submitter_of(state, caller));
+        DROVER_CHECK(check_takeover(state, caller, intent, *stored));
+        if (intent.takes_over) drop_owners_user(state, *stored, job);
+    }
+    set_owner(person_of(state, caller), job);
     apply_run_settings(state, caller, job);
     job.clear_private_environment();
-    if (!stored || !stored->has_private_environment()) return true;
-    if (!is_run(job) || !may_use_private_environment(state, caller, *stored)) return false;
-    *job.mutable_private_environment() = stored->private_environment();
-    return true;
+    if (is_own && is_run(job) && stored->has_private_environment())
+        *job.mutable_private_environment() = stored->private_environment();
+    return {};
 }
 
 Status check_exec_user(const State& state, const Caller& caller, const AllocRecord& record) {
+    if (caller.rights.management()) return {};
     if (record.job->has_private_environment() && !may_use_private_environment(state, caller, *record.job))
         return make_error(Code::PermissionDenied,
                           "Permission denied: the run has the private environment of {:?}",
                           record.job->private_environment().owner());
     const auto ns = state.namespaces.get(record.alloc->namespace_());
-    if (!ns || ns->runs().users().empty() || caller.rights.management()) return {};
+    if (!ns || ns->runs().users().empty()) return {};
     const auto own = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
     if (own && own->alloc->namespace_() == ns->name() && own->alloc->job_id() == record.alloc->job_id() &&
         own->job->job_modify_index() == record.job->job_modify_index())
         return {};
-    const auto* user = mapped_user(*ns, submitter_of(state, caller));
+    const auto* user = mapped_user(*ns, person_of(state, caller).name);
     const auto* group = model::find_group(*record.job, record.alloc->task_group());
     if (user && group &&
         std::ranges::all_of(group->tasks(), [&](const auto& t) { return t.user() == *user; }))

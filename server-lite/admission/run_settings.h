@@ -2,13 +2,9 @@
 // Applies and enforces a namespace's `runs` block: shared volumes, time limits, and the Unix user of each
 // token. Pure.
 #pragma once
-#include "server-lite/auth/token_resolver.h"
+#include "server-lite/auth/run_owner.h"
 
 namespace drover::server::admission {
-
-// Returns the value for Job.submitter, which is also the caller's key in `users`. A workload acts for the
-// submitter of its own job, but never with a management token's exemption.
-std::string submitter_of(const State& state, const Caller& caller);
 
 Status validate_run_settings(const model::NamespaceRuns& settings);
 
@@ -26,10 +22,16 @@ Status check_run_settings(const State& state, const Caller& caller, const model:
 // Checks a stored job against `ns` as if its submitter registered it again.
 Status recheck_run_settings(const State& state, const model::Namespace& ns, const model::Job& job);
 
-// Gives a new version of a job its submitter, Unix user and private environment, and the default time limit.
-// A run keeps its owner's if only its time limit, its priority or whether it is stopped has changed.
-// Otherwise the version is the caller's. Returns false if that drops a private environment.
-bool assign_owner(const State& state, const Caller& caller, model::Job& job);
+// What a registration asks for besides its job.
+struct OwnerIntent {
+    bool takes_over = false;
+    bool brings_environment = false;
+};
+// Gives a new version of a job its owner, Unix user and private environment, and the default time limit.
+// Someone else's run keeps these if only its time limit, its priority or whether it is stopped changes.
+// Otherwise the version is the caller's, which needs `takes_over` if the run would lose its user or
+// environment.
+Status assign_owner(const State& state, const Caller& caller, OwnerIntent intent, model::Job& job);
 // Fails if a command in the allocation would run as another Unix user than the caller's, or could read
 // someone else's private environment.
 Status check_exec_user(const State& state, const Caller& caller, const AllocRecord& record);

@@ -154,6 +154,28 @@ TEST_F(RunSettings, DriverOptionsCannotChangeTheUser) {
                                         key, value))));
 }
 
+TEST_F(RunSettings, LoginsWithOneNameAreDifferentOwners) {
+    auto features = std::make_shared<cmd::FeatureLevel>();
+    features->set_level(level_of(Feature::RunOwners));
+    state_.features = features;
+    configure(R"(users { key: "people" value: "team" } users { key: "robot" value: "team" })");
+    const auto login = [](const std::string& subject) {
+        auto row = std::make_shared<model::ACLToken>();
+        row->set_name("people");
+        row->set_login_identity("sso/" + subject);
+        return Caller{.token = row, .rights = acl::Permissions(false)};
+    };
+    auto job = job_with("");
+    ASSERT_TRUE(assign_owner(state_, login("alice"), {}, job));
+    EXPECT_TRUE(has_run_access(state_, login("alice"), job));
+    EXPECT_FALSE(has_run_access(state_, login("bob"), job));
+    EXPECT_FALSE(has_run_access(state_, token("people"), job));
+    EXPECT_TRUE(has_run_access(state_, token("robot"), job)) << "the operator gave both names one Unix user";
+    EXPECT_TRUE(owns(person_of(state_, workload_of(job)), job));
+    job.clear_owner_identity();  // as stored by 0.4.0
+    EXPECT_TRUE(has_run_access(state_, login("bob"), job));
+}
+
 TEST_F(RunSettings, AWorkloadActsAsItsSubmitter) {
     auto job = job_with("user: 'bob'");
     job.set_submitter("bob");

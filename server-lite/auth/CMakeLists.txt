@@ -11,5 +11,6 @@ drover_server_module(
     login/providers.cpp
     node_tokens.cpp
     redactor.cpp
+    run_owner.cpp
     token_resolver.cpp
 )

@@ -5,6 +5,7 @@
 #include "proto/cluster/policy.pb.h"
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/auth/gang_access.h"
+#include "server-lite/auth/run_owner.h"
 
 namespace drover::server {
 namespace {
@@ -82,6 +83,7 @@ Authorizer::Authorizer(const google::protobuf::MethodDescriptor& method) {
     namespaces_[0] = job_ns.text ? job_ns : options_ns;
     namespaces_[1] = job_ns.text ? options_ns : variable_ns;
     path_ = find(request, {"variable", ""}, "path");
+    job_ = find(request, {""}, "job_id");
     alloc_ = find(request, {""}, "alloc_id");
     eval_ = find(request, {""}, "eval_id");
     deployment_ = find(request, {""}, "deployment_id");
@@ -99,7 +101,18 @@ Status Authorizer::authorize(const Caller& caller, const State& state, const Mes
     if (required_.client && (caller.node || has_node_secret_)) return {};
     if (caller.node && allows_node(*caller.node, request)) return {};
     if (required_.scope == acl::Scope::Variables) return may_use_variable(caller, request);
+    DROVER_CHECK(check_capability(caller, state, request));
+    return needs_run_access(required_) ? check_named_run(caller, state, request) : Status();
+}
 
+Status Authorizer::check_named_run(const Caller& caller, const State& state, const Message& request) const {
+    const auto record = state.alloc(alloc_.get(request));
+    const auto job =
+        record ? record->job : state.job(std::string(requested_namespace(request)), job_.get(request));
+    return job ? check_run_access(state, caller, *job) : Status();
+}
+
+Status Authorizer::check_capability(const Caller& caller, const State& state, const Message& request) const {
     auto need = required_;
     if (const auto* end = dynamic_cast<const cluster::JobDeregisterRequest*>(&request); end && end->purge())
         need.any_of &= ~*acl::capability(acl::Scope::Namespace, "deregister-job");

@@ -31,6 +31,9 @@ class Authorizer {
     static Field find(const google::protobuf::Descriptor& request, std::initializer_list<const char*> parts,
                       const char* name);
     std::string_view requested_namespace(const Message& request) const;
+    Status check_capability(const Caller& caller, const State& state, const Message& request) const;
+    // Applies check_run_access() to the job or allocation that the request names.
+    Status check_named_run(const Caller& caller, const State& state, const Message& request) const;
     Status may_use_variable(const Caller& caller, const Message& request) const;
     bool allows_node(const model::Node& node, const Message& request) const;
 
@@ -42,7 +45,7 @@ class Authorizer {
     // NotFound.
     bool lists_allocs_;
     bool has_node_secret_;  // the request carries a node secret, which the endpoint verifies
-    Field secret_, path_, alloc_, eval_, deployment_, node_;
+    Field secret_, path_, job_, alloc_, eval_, deployment_, node_;
     // The request's namespace fields. The first non-empty one applies, as it does in the endpoints.
     Field namespaces_[2];
 };

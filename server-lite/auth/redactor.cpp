@@ -2,6 +2,7 @@
 #include "server-lite/auth/redactor.h"
 
 #include "model/shortages.h"
+#include "server-lite/auth/run_owner.h"
 
 namespace drover::server {
 
@@ -16,6 +17,20 @@ const Caller* Redactor::caller() const {
 bool Redactor::can_read_jobs(const std::string& ns) const {
     static const auto kNeed = acl::RequiredCapability::parse("read-job").value();
     return caller() && caller()->rights.may(kNeed, ns);
+}
+
+Status Redactor::check_access(const model::Job& job) const {
+    if (!maps_users(state_, job.namespace_())) return {};  // spares the lookup of the token
+    return caller() != nullptr ? check_run_access(state_, *caller(), job) : permission_denied();
+}
+
+JobPtr Redactor::visible(JobPtr job) const {
+    return !job || check_access(*job) ? job : std::make_shared<const model::Job>(redact_job(*job));
+}
+
+model::Job Redactor::redact_job(model::Job job) const {
+    if (!check_access(job)) remove_private_parts(job);
+    return job;
 }
 
 bool Redactor::can_read_alloc(const std::string& id) const {

@@ -14,6 +14,10 @@ class Redactor {
         : resolver_(resolver), state_(state), secret_(secret) {}
 
     bool can_read_jobs(const std::string& ns) const;
+    // These three apply the rules of run_owner.h.
+    JobPtr visible(JobPtr job) const;
+    model::Job redact_job(model::Job job) const;
+    Status check_access(const model::Job& job) const;
     // Returns an allocation or stub without the IDs of allocations that the caller may not read.
     template <class Alloc>
     Alloc redact(Alloc alloc) const {
@@ -24,6 +28,8 @@ class Redactor {
             if (alloc.desired_description().ends_with(by)) alloc.set_desired_description("Preempted");
             alloc.clear_preempted_by_allocation();
         }
+        if constexpr (requires { alloc.has_job(); })
+            if (alloc.has_job()) *alloc.mutable_job() = redact_job(std::move(*alloc.mutable_job()));
         return alloc;
     }
     bool can_read_nodes() const;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/queue_report.h"
 
+#include "model/dependencies.h"
 #include "model/status.h"
 #include "server-lite/broker/fair_share.h"
 #include "server-lite/diagnosis/job_blockers.h"
@@ -146,11 +147,24 @@ class QueueReport {
         state_->jobs.each([&](std::string_view, const JobPtr& job) { add_delay(*job); });
     }
 
-    // Lists a batch job that runs nothing until a reschedule delay ends, or its gang gives up a silent node.
+    // Lists a batch job that waits for its start time, for paired indexes, for the end of a reschedule delay,
+    // or until its gang gives up a silent node.
     void add_delay(const model::Job& job) {
         if (job.type() != model::kJobTypeBatch || job.stop() || job.status() == model::kJobStatusDead ||
             !lists(job.namespace_(), job.id()))
             return;
+        if (awaits_start_time(*state_, job, now_)) {
+            auto row = queued_job(job, "delay", "it may not start before " + job.start_after());
+            for (const auto& group : job.task_groups()) count(row, job, &group, group.count());
+            return add(std::move(row));
+        }
+        if (const int64_t paired =
+                model::indexes_awaiting_counterparts(state_->summary(job.namespace_(), job.id()).get());
+            paired > 0) {
+            auto row = queued_job(job, "dependency", "its indexes wait for those of another array");
+            count(row, job, &job.task_groups(0), paired);
+            return add(std::move(row));
+        }
         int64_t until = INT64_MAX;
         for (const auto& eval : state_->job_evals(job.namespace_(), job.id()))
             if (eval->status() == model::kEvalStatusPending && eval->wait_until() > now_)

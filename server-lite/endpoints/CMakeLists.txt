@@ -30,6 +30,7 @@ drover_server_module(
     job/job_status_endpoint.cpp
     job/job_version_endpoint.cpp
     job/limit_raise_check.cpp
+    job/node_sizes.cpp
     job/nomad_defaults.cpp
     job/outage_notes.cpp
     job/queue_endpoint.cpp

@@ -53,8 +53,12 @@ bool may_be_stopping(const model::Job& runs, const model::Allocation& seen) {
 }
 
 // Returns true if the allocation is stopping. Its replacement must wait for it, and it may yet succeed.
-bool is_handing_over(const model::Job& job, const model::Job& runs, const model::Allocation& seen) {
-    return may_be_stopping(runs, seen) && model::is_interruption(seen.stop_reason()) &&
+// A gang that is stopping at its time limit must not start again either.
+bool is_handing_over(const State& state, const model::Job& job, const model::Job& runs,
+                     const model::Allocation& seen) {
+    const bool timed_out =
+        seen.stop_reason() == model::STOP_GANG_TIMED_OUT && has(state, Feature::VoidDeadlines);
+    return may_be_stopping(runs, seen) && (model::is_interruption(seen.stop_reason()) || timed_out) &&
            runs.job_modify_index() == job.job_modify_index();
 }
 
@@ -93,8 +97,8 @@ void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, con
     if (job->stop() || !in_pool(*job, node) || seen.deployment_status().canary()) return;
     if (const auto version = adoptable_version(held))
         adopt(node, seen, version);
-    else if (runs &&
-             (rolls_back_in_steps(w_.state(), *job, *runs, seen) || is_handing_over(*job, *runs, seen)))
+    else if (runs && (rolls_back_in_steps(w_.state(), *job, *runs, seen) ||
+                      is_handing_over(w_.state(), *job, *runs, seen)))
         adopt(node, seen, runs);
     else
         end_predecessors(*job, seen);
@@ -234,7 +238,7 @@ void AllocMerger::end_predecessors(const model::Job& job, const model::Allocatio
     if (may_have_finished && !has_claim) return;
     // A successor that has not started may be waiting for its predecessor's poststop tasks.
     const bool may_be_waiting =
-        has(w_.state(), Feature::KeptEndings) && seen.client_status() == model::kAllocClientPending;
+        has(w_.state(), Feature::RestoredPoststop) && seen.client_status() == model::kAllocClientPending;
     for (const auto& id : slot_of(job, seen)) {
         const auto record = w_.state().alloc(id);
         const auto node = w_.state().node(record->brief.node_id);

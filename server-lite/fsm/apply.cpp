@@ -431,6 +431,7 @@ Status apply_in_place(State& state, uint64_t index, cmd::Command& command, Chang
         return make_error(Code::InvalidArgument, "nonexistent namespace \"{}\"", ns);
     auto status = dispatch(writer, command);
     if (!status) return status;
+    if (command.has_foreign_change()) writer.add_foreign_change(command.foreign_change());
     if (!request_id.empty()) remember(writer, std::move(request_id));
     writer.finish();
     return {};

@@ -8,6 +8,7 @@
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/run_changes.h"
+#include "server-lite/runs/recorded_indexes.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/state/feature_level.h"
 
@@ -16,6 +17,7 @@ namespace {
 
 constexpr uint64_t kRunRecordsMax = 10'000;  // per namespace
 constexpr int kRecordedRangesMax = 256;
+constexpr int kRecordedChangesMax = 10;
 constexpr size_t kRecordedProgressBytesMax = 32 << 10;
 
 // Forgets the results that an update invalidates. `continued` are the groups that do not start afresh.
@@ -43,6 +45,15 @@ void update_results(StateWriter& w, const model::Job& before, const model::Job& 
                 results.reopen(job, name, index, index + 1);
     }
     w.put_results(id, results);
+}
+
+model::Run record_of(const State& state, const model::Job& job, const model::JobSummary* summary,
+                     RunOptions options) {
+    auto run = run_of(state, job, summary, options);
+    if (!has(state, Feature::RecordedIndexes)) return run;
+    options.details = true;
+    run.set_recorded_indexes(pack_indexes(run_of(state, job, summary, options)));
+    return run;
 }
 
 Status requeue_allocs(StateWriter& w, const cmd::RunControl& command) {
@@ -103,6 +114,14 @@ void StateWriter::put_stopped_by(const JobId& id, const std::string& name) {
         edit_summary(id).set_stopped_by(name);
 }
 
+void StateWriter::add_foreign_change(const cmd::ForeignChange& note) {
+    const JobId id = {note.namespace_(), note.job_id()};
+    if (summary(id) == nullptr) return;  // purged
+    auto& changes = *edit_summary(id).mutable_changes();
+    (*changes.Add() = note.change()).set_time(time_);
+    if (changes.size() > kRecordedChangesMax) changes.DeleteSubrange(0, 1);
+}
+
 void StateWriter::remove_private_environment(const model::Job& job) {
     if (job.has_private_environment())
         remove<Variables>(
@@ -152,7 +171,7 @@ void StateWriter::refresh_outcome(const JobId& id) {
         return;
     }
     if (!has_ended(s_, *job)) return;
-    auto run = run_of(s_, *job, known);
+    auto run = record_of(s_, *job, known, {});
     put_outcome(id, run.status());
     put_run_record(std::move(run));
 }
@@ -183,7 +202,7 @@ void CommandRules::continue_run(StateWriter& w, const model::Job& before) const 
 void record_purged_run(StateWriter& w, const model::Job& job) {
     const auto* summary = w.summary({job.namespace_(), job.id()});
     if (has(w.state(), Feature::Runs) && is_run(job) && summary && summary->outcome().empty())
-        w.put_run_record(run_of(w.state(), job, summary, {.purged = !has_ended(w.state(), job)}));
+        w.put_run_record(record_of(w.state(), job, summary, {.purged = !has_ended(w.state(), job)}));
 }
 
 Status run_control(StateWriter& w, const cmd::RunControl& command) {

@@ -235,13 +235,15 @@ std::string StateWriter::job_status(const model::Job& job) const {
         return !live;
     });
     if (live) return std::string(model::kJobStatusRunning);
-    if (!stopped && !job.dependencies().empty()) {
+    if (!stopped && model::has_dependencies(job)) {
         const auto status = model::dependencies_status(summary({job.namespace_(), job.id()}));
         const bool has_served = any && job.type() == model::kJobTypeService;  // that version may run again
         if (status == model::kDependencyWaiting && (!has_served || has(s_, Feature::PendingServices)))
             return std::string(model::kJobStatusPending);
         if (status == model::kDependencyUnsatisfiable && !has_served)
             return std::string(model::kJobStatusDead);
+        if (model::indexes_awaiting_counterparts(summary({job.namespace_(), job.id()})) > 0)
+            return std::string(model::kJobStatusPending);
     }
     for (const auto& deployment : s_.job_deployments(job.namespace_(), job.id()))
         if (!stopped && deployment->job_version() == job.version() &&

@@ -10,11 +10,14 @@
 #include <utility>
 #include <vector>
 
+#include "proto/raft/command.pb.h"
 #include "server-lite/fsm/ledger.h"
 #include "server-lite/state/change.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
+
+class AwaitedJob;
 
 class CommandRules;
 class RunResults;
@@ -52,6 +55,7 @@ class StateWriter {
     const model::JobSummary* summary(const JobId& id) const;  // with this command's changes; may be null
     void put_run_controls(const JobId& id, model::RunControls controls);
     void put_stopped_by(const JobId& id, const std::string& name);
+    void add_foreign_change(const cmd::ForeignChange& note);
     void put_results(const JobId& id, const RunResults& results);
     // Updates the results with the attempts that have begun or ended so far. finish() does this too.
     void record_results();
@@ -105,7 +109,7 @@ class StateWriter {
     // Resolves the dependencies on jobs that this command has ended.
     void resolve_dependencies();
     // Returns true if the job will now never run.
-    bool resolve_dependency(const model::Job& job, const std::string& on, std::string_view outcome);
+    bool resolve_dependency(const model::Job& job, AwaitedJob& awaited);
     void forget_purged(const JobId& id);
     void remove_private_environment(const model::Job& job);
     void remove_services(ServiceRegistrations::Group group, std::string_view of);

@@ -7,7 +7,7 @@
 #include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
-#include "server-lite/runs/derived_results.h"
+#include "server-lite/runs/awaited_job.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/serving/service_replicas.h"
 #include "server-lite/state/feature_level.h"
@@ -21,13 +21,6 @@ std::string dependent_key(const JobId& awaited, std::string_view dependent) {
 
 bool only_launches_children(const model::Job& job) {
     return model::is_periodic(job) || model::is_parameterized(job);
-}
-
-// Translates the outcome of a run for DependencyStatus.
-std::string_view dependency_outcome(std::string_view outcome) {
-    if (outcome == model::kRunSucceeded) return model::kOutcomeSucceeded;
-    if (outcome == model::kRunSkipped) return model::kOutcomeSkipped;
-    return outcome == model::kRunCancelled ? model::kOutcomeStopped : model::kOutcomeFailed;
 }
 
 // Searches breadth-first for a path from the job's dependencies back to the job.
@@ -47,17 +40,28 @@ Status check_acyclic(const State& state, const model::Job& job) {
                       fmt::join(cycle, " -> "));
 }
 
+Result<model::DependencyStatus> initial_status(AwaitedJob awaited, const model::Job& job,
+                                               const model::JobDependency& dependency, int64_t now) {
+    DROVER_CHECK(awaited.check(dependency));
+    model::DependencyStatus status;
+    status.set_job_id(dependency.job_id());
+    status.set_after(dependency.after());
+    if (dependency.has_index()) status.set_index(dependency.index());
+    status.set_paired(dependency.paired());
+    status.set_unless_skipped(dependency.unless_skipped());
+    status.set_status(std::string(model::kDependencyWaiting));
+    if (std::vector<int64_t> skipped; !dependency.paired()) awaited.resolve(job, status, now, skipped);
+    for (int64_t index = 0; dependency.paired() && index < job.task_groups(0).count(); ++index)
+        status.add_waiting_indexes(index);
+    return status;
+}
+
 Result<model::DependencyStatus> evaluate_dependency(const State& state, const model::Job& job,
                                                     const model::JobDependency& dependency, int64_t now) {
     const auto& id = dependency.job_id();
     const auto other = state.job(job.namespace_(), id);
-    model::DependencyStatus status;
-    status.set_job_id(id);
-    status.set_after(dependency.after());
-    if (const auto record = other ? nullptr : latest_run_record(state, job.namespace_(), id)) {
-        model::resolve_dependency(status, dependency_outcome(record->status()), now);
-        return status;
-    }
+    if (const auto record = other ? nullptr : latest_run_record(state, job.namespace_(), id))
+        return initial_status({state, *record}, job, dependency, now);
     if (!other)
         return make_error(
             Code::InvalidArgument,
@@ -71,12 +75,33 @@ Result<model::DependencyStatus> evaluate_dependency(const State& state, const mo
         return make_error(Code::InvalidArgument,
                           "job {:?} depends on {} job {:?}, which never ends: name one of its child jobs",
                           job.id(), model::is_periodic(*other) ? "periodic" : "parameterized", id);
-    status.set_status(std::string(model::kDependencyWaiting));
-    if (const auto outcome =
-            job_outcome(state, {job.namespace_(), id}, state.summary(job.namespace_(), id).get());
-        !outcome.empty())
-        model::resolve_dependency(status, outcome, now);
-    return status;
+    const JobId awaited = {job.namespace_(), id};
+    const auto summary = state.summary(job.namespace_(), id);
+    return initial_status({state, awaited, summary.get(), job_outcome(state, awaited, summary.get())}, job,
+                          dependency, now);
+}
+
+// Makes a singleton wait for all earlier runs of its name and owner, since any of them may be cancelled.
+Status add_namesakes(const State& state, const model::Job& job,
+                     std::vector<model::DependencyStatus>& statuses) {
+    constexpr size_t kNamesakesMax = 1000;
+    if (!job.singleton() || only_launches_children(job)) return {};
+    const auto existing = state.job(job.namespace_(), job.id());
+    if (existing && state.job_of_live_alloc(job.namespace_(), job.id())) return {};
+    state.jobs.scan_prefix(pair_key(job.namespace_(), ""), [&](std::string_view, const JobPtr& other) {
+        const bool is_earlier = !existing || other->create_index() < existing->create_index();
+        if (other->name() != job.name() || !is_earlier || other->submitter() != job.submitter() ||
+            other->owner_identity() != job.owner_identity() || !is_run(*other) || has_ended(state, *other))
+            return;
+        auto& status = statuses.emplace_back();
+        status.set_job_id(other->id());
+        status.set_after(std::string(model::kAfterAny));
+        status.set_status(std::string(model::kDependencyWaiting));
+    });
+    if (statuses.size() <= kNamesakesMax) return {};
+    return make_error(Code::ResourceExhausted,
+                      "singleton {:?} would wait for {} runs, expected at most {}: submit it later",
+                      job.name(), statuses.size(), kNamesakesMax);
 }
 
 // Returns the service's versions that have got past their dependencies or stopped it, newest first.
@@ -110,7 +135,7 @@ bool was_deployed(const State& state, const model::Job& job) {
 }
 
 std::string unmet_dependencies(const State& state, const model::Job& job) {
-    if (job.dependencies().empty() || job.stop()) return {};
+    if (!model::has_dependencies(job) || job.stop()) return {};
     const auto summary = state.summary(job.namespace_(), job.id());
     auto unmet = summary ? model::describe_dependencies(*summary) : "";
     // A restore can bring back the wait of a service's version that has been deployed since.
@@ -127,7 +152,10 @@ const model::DependencyStatus* recorded_status(const SummaryPtr& summary,
                                                const model::JobDependency& dependency) {
     if (!summary) return nullptr;
     for (const auto& status : summary->dependencies())
-        if (status.job_id() == dependency.job_id() && status.after() == dependency.after()) return &status;
+        if (status.job_id() == dependency.job_id() && status.after() == dependency.after() &&
+            status.has_index() == dependency.has_index() && status.index() == dependency.index() &&
+            status.paired() == dependency.paired() && status.unless_skipped() == dependency.unless_skipped())
+            return &status;
     return nullptr;
 }
 
@@ -147,6 +175,11 @@ JobPtr version_kept_running(const State& state, const model::Job& job) {
 
 std::string dependency_hold(const State& state, const model::Job& job) {
     return version_kept_running(state, job) ? "" : unmet_dependencies(state, job);
+}
+
+bool awaits_start_time(const State& state, const model::Job& job, int64_t now) {
+    return !job.stop() && model::earliest_start(job) > now &&
+           !state.job_of_live_alloc(job.namespace_(), job.id());
 }
 
 JobPtr version_to_run(const State& state, const JobPtr& job) {
@@ -184,35 +217,18 @@ std::vector<JobPtr> jobs_awaiting_dependencies(const State& state) {
 }
 
 int64_t eligible_time(const State& state, const model::Job& job) {
-    int64_t time = job.submit_time();
-    if (job.dependencies().empty()) return time;
+    int64_t time = std::max(job.submit_time(), model::earliest_start(job));
+    if (!model::has_dependencies(job)) return time;
     if (const auto summary = state.summary(job.namespace_(), job.id()))
         for (const auto& dependency : summary->dependencies())
             time = std::max(time, dependency.resolve_time());
     return time;
 }
 
-std::string_view job_outcome(const State& state, const JobId& id, const model::JobSummary* summary) {
-    const auto job = state.job(id.first, id.second);
-    if (job && job->status() != model::kJobStatusDead) return {};
-    const auto allocs = state.job_allocs(id.first, id.second);
-    // A stopped job is already dead while its tasks shut down.
-    if (!std::ranges::all_of(allocs, [](const AllocPtr& record) { return record->brief.client_terminal; }))
-        return {};
-    if (job && is_run(*job) && has(state, Feature::Runs)) {
-        const auto outcome = summary && !summary->outcome().empty() ? summary->outcome()
-                                                                    : run_of(state, *job, summary).status();
-        return dependency_outcome(outcome);
-    }
-    if (!job || job->stop()) return model::kOutcomeStopped;
-    if (!dependency_hold(state, *job).empty()) return model::kOutcomeSkipped;
-    return legacy::completed_all_work(*job, allocs) ? model::kOutcomeSucceeded : model::kOutcomeFailed;
-}
-
 Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,
                                                                   int64_t now) {
     std::vector<model::DependencyStatus> statuses;
-    if (job.dependencies().empty() || was_deployed(state, job)) return statuses;
+    if (!model::has_dependencies(job) || was_deployed(state, job)) return statuses;
     const auto& ns = job.namespace_();
     const auto existing = state.job(ns, job.id());
     // A new job that nothing waits for cannot close a cycle. This keeps submitting a long chain linear.
@@ -226,8 +242,9 @@ Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& s
         // A new child inherits its parent's statuses, and an update keeps what is met. Once the other job
         // has been removed, only the record is left to go by.
         const auto* recorded = recorded_status(summary, dependency);
-        if (recorded && (!existing || (!runs_again && recorded->status() == model::kDependencyMet) ||
-                         !state.job(ns, dependency.job_id()))) {
+        const bool is_settled =
+            recorded && (recorded->status() == model::kDependencyMet || recorded->paired());
+        if (recorded && (!existing || (!runs_again && is_settled) || !state.job(ns, dependency.job_id()))) {
             statuses.push_back(*recorded);
             continue;
         }
@@ -238,6 +255,7 @@ Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& s
                               job.id(), dependency.job_id());
         statuses.push_back(std::move(status));
     }
+    DROVER_CHECK(add_namesakes(state, job, statuses));
     return statuses;
 }
 

@@ -8,6 +8,8 @@ namespace drover::server {
 
 // Returns why dependencies keep the job from being scheduled, or an empty string if they do not.
 std::string dependency_hold(const State& state, const model::Job& job);
+// Returns true if the job's `start_after` has not come, and nothing of the job runs yet.
+bool awaits_start_time(const State& state, const model::Job& job, int64_t now);
 // Returns the job itself or, while a service's update waits for its dependencies, the version that was
 // deployed before. That one has the counts to which the job has been scaled since.
 JobPtr version_to_run(const State& state, const JobPtr& job);
@@ -19,14 +21,12 @@ JobPtr version_kept_running(const State& state, const model::Job& job);
 std::string deferred_update(const State& state, const model::Job& job);
 // Returns the jobs, in all namespaces, that will be scheduled once their dependencies are met.
 std::vector<JobPtr> jobs_awaiting_dependencies(const State& state);
-// Returns when the job was submitted or its last dependency was met, whichever is later.
+// Returns when the job was submitted, its last dependency was met or its `start_after` came, whichever is
+// last.
 int64_t eligible_time(const State& state, const model::Job& job);
 
-// Returns how a job has ended, in the terms of DependencyStatus, or an empty string if it has not. `summary`
-// is the job's, and may be null.
-std::string_view job_outcome(const State& state, const JobId& id, const model::JobSummary* summary);
 // Returns the dependencies' statuses for a job that is about to be registered. Fails on unknown jobs and
-// cycles.
+// cycles. In a paired one, all indexes still wait.
 Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,
                                                                   int64_t now);
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/runs/run_slots.h"
 
+#include <csignal>
+
 #include "model/dependencies.h"
 #include "model/endings.h"
 #include "model/gang_lifecycle.h"
@@ -10,6 +12,7 @@
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/runs/attempts.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -72,8 +75,25 @@ void judge_slot(const RunInput& in, const model::TaskGroup& group, int64_t index
     if (!runs_again) slot.status = outcome;
 }
 
-void judge_gang(const model::GangPolicy& policy, const GangSlots& members) {
+// The init of rank 0 fails a run with steps for a memory kill, but sees only those of its own node.
+bool had_memory_kill_in_step(const RunInput& in, const GangSlots& members) {
+    const auto has_kills = [](const RunSlot* member) {
+        return member->usage && member->usage->memory_kills() > 0;
+    };
+    return has(in.state, Feature::StepMemoryKills) && in.job.task_groups(0).tasks(0).init().steps() &&
+           std::ranges::any_of(members, has_kills);
+}
+
+void judge_gang(const RunInput& in, const model::GangPolicy& policy, const GangSlots& members) {
     const auto cause = gang_cause(policy, members);
+    if (cause == model::kRunSucceeded && had_memory_kill_in_step(in, members)) {
+        for (auto* member : members) {
+            member->status = model::kRunFailed;
+            member->exit_code = 128 + SIGKILL;
+            member->inherited = !member->usage || member->usage->memory_kills() == 0;
+        }
+        return;
+    }
     if (cause == model::kRunSucceeded) {
         // The leader has completed the gang, so the members that were stopped for that do not count.
         for (auto* member : members) {
@@ -102,7 +122,7 @@ RunSlots judge_slots(const RunInput& in, const RunResults& results) {
         }
     if (in.ended)
         for (const auto& [name, members] : rank_gangs(in.job, slots))
-            judge_gang(model::gang_policy(in.job, name), members);
+            judge_gang(in, model::gang_policy(in.job, name), members);
     return slots;
 }
 
@@ -135,6 +155,9 @@ void describe_attempt(const RunInput& in, const model::TaskGroup& group, std::st
     if (is_plain_success && !in.options.details && !measures) return;  // the usual case needs no parsing
     const auto alloc = slot.latest->alloc.without(kAllocMetrics | kAllocResources);
     slot.node_name = alloc.node_name();
+    for (const auto& [name, task] : alloc.task_states())
+        if (task.started_at() != 0 && (slot.task_start_time == 0 || task.started_at() < slot.task_start_time))
+            slot.task_start_time = task.started_at();
     for (const auto& task : group.tasks())
         if (const auto state = alloc.task_states().find(task.name());
             measures && state != alloc.task_states().end() && state->second.has_usage())

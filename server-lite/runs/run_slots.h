@@ -17,7 +17,7 @@ struct RunSlot {
     std::string_view status;
     std::optional<int64_t> exit_code;
     std::string node_name;
-    int64_t finish_time = 0;
+    int64_t task_start_time = 0, finish_time = 0;
     int64_t rank = -1;       // in its gang
     bool inherited = false;  // the status is that of another member of its gang
     bool excused = false;    // its gang succeeded without it

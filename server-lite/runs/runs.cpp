@@ -76,6 +76,9 @@ class RunBuilder {
         run_.set_namespace_(job_.namespace_());
         run_.set_job_id(job_.id());
         run_.set_submitter(job_.submitter());
+        run_.set_owner_identity(job_.owner_identity());
+        run_.set_partition(job_.partition());
+        *run_.mutable_changes() = summary_.changes();
         run_.set_priority(job_.priority());
         run_.set_job_modify_index(job_.job_modify_index());
         run_.set_job_create_index(job_.create_index());
@@ -122,9 +125,17 @@ class RunBuilder {
             range->set_node_name(slot.node_name);
             if (slot.usage) *range->mutable_usage() = *slot.usage;
             range->set_start_time(slot.latest->brief.create_time);
+            if (server::has(state_, Feature::RecordedIndexes)) describe_start(slot, *range);
             range->set_finish_time(slot.finish_time);
             range = nullptr;
         }
+    }
+
+    static void describe_start(const RunSlot& slot, model::RunIndex& index) {
+        if (slot.task_start_time == 0)
+            index.set_starting(slot.latest->brief.client_status == model::kAllocClientPending);
+        else  // the node's clock may be behind
+            index.set_task_start_time(std::max(slot.task_start_time, index.start_time()));
     }
 
     void add_times(const RunSlot& slot) {
@@ -206,6 +217,8 @@ class RunBuilder {
         if (failed && !member.empty()) member += fmt::format(" on node {:?}", alloc.node_name());
         auto reason = failed && slot.status != model::kRunPreempted ? diagnose_alloc(*slot.latest).description
                                                                     : model::describe_interruption(alloc);
+        if (!failed && slot.status == model::kRunFailed && slot.usage && slot.usage->memory_kills() > 0)
+            reason = fmt::format("a process on node {:?} was killed for lack of memory", alloc.node_name());
         if (reason.empty()) reason = summary_line(alloc.desired_description());
         return member.empty() ? reason : fmt::format("{}: {}", member, reason);
     }

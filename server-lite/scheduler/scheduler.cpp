@@ -4,6 +4,7 @@
 #include <google/protobuf/util/message_differencer.h>
 
 #include "base/clock.h"
+#include "model/dependencies.h"
 #include "model/endings.h"
 #include "model/shortages.h"
 #include "model/status.h"
@@ -303,6 +304,10 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
     if (work.job && !eval.annotate_plan())
         if (auto reason = dependency_hold(work.state, *submitted); !reason.empty())
             return hold_for_dependencies(work, std::move(reason));
+    if (work.job && !eval.annotate_plan() && awaits_start_time(work.state, *work.job, work.now)) {
+        detail::evaluate_at(work, model::earliest_start(*work.job), model::kTriggerQueuedAllocs);
+        return hold_for_dependencies(work, "waiting until " + work.job->start_after());
+    }
     const auto reservations = input.queue ? reservations_at(*input.queue, 0) : Reservations();
     const bool forecasts = input.prepare || (input.queue && input.queue->wants_forecast());
     if (work.job && !forecasts && still_lacks_quota(*input.state, eval, *work.job, reservations, input.now) &&

@@ -71,13 +71,19 @@ enum class Feature : uint8_t {
     GangWarnings = 5,  // members record the default preferences that their gang does not meet
     UserAccounts = 5,  // usage accounts for each submitter
 
-    PendingServices = 5,  // a service that waits for a dependency is pending, even if it has run before
-    VoidDeadlines = 5,    // the deadline of a gang that has been requeued no longer ends it
-    DeviceModel = 5,      // allocations record the class, plugin and parents of their devices
-    KeptEndings = 5,      // a node's list of kept allocations says which have ended
-    Serving = 5,          // allocations record whether they serve
-    Surge = 5,            // a drain can start a replacement first
-    ReplaceAll = 5,       // an update can replace all replicas together
+    PendingServices = 5,   // a service that waits for a dependency is pending, even if it has run before
+    VoidDeadlines = 5,     // the deadline of a gang that has been requeued no longer ends it
+    DeviceModel = 5,       // allocations record the class, plugin and parents of their devices
+    KeptEndings = 5,       // a node's list of kept allocations says which have ended
+    Serving = 5,           // allocations record whether they serve
+    Surge = 5,             // a drain can start a replacement first
+    ReplaceAll = 5,        // an update can replace all replicas together
+    RestoredPoststop = 5,  // a restore lets a poststop task finish
+
+    RunOwners = 5,        // a login is identified by its subject, and runs record changes by other people
+    RecordedIndexes = 5,  // a run's record has each index's node and times
+    StartDependency = 5,  // a job can wait for the start of another
+    StepMemoryKills = 5,  // a memory kill on any node fails a run with steps
 };
 
 constexpr uint32_t level_of(Feature feature) {

@@ -108,6 +108,18 @@ class Login(unittest.TestCase):
         self.assertTrue(claims["jti"] and claims["nbf"] <= time.time() < claims["exp"], claims)
         return header, text.encode(), decoded(signature)
 
+    def test_logins_with_one_token_name_own_different_runs(self) -> None:
+        wait_for("the feature level", lambda: "raised the feature level" in self.agent.log())
+        self.method("JWT", {"JWKSURL": self.provider.url + "/keys", "BoundAudiences": [self.provider.CLIENT]})
+        self.cli(self.management, "acl", "policy", "apply", "runs", "-", ok=True,
+                 stdin='namespace "default" { policy = "write" }')
+        self.rule("jwt", "", "policy", "runs")
+        alice, again, bob = (json.loads(self.login(self.provider.token(sub=subject), "-json").stdout)["SecretID"]
+                             for subject in ("alice", "alice", "bob"))
+        run_id = self.cli(alice, "submit", "-detach", "-gpus", "9", "true", ok=True).stdout.strip()
+        self.assertIn(run_id, self.cli(again, "runs", "-mine", ok=True).stdout)
+        self.assertNotIn(run_id, self.cli(bob, "runs", "-mine", ok=True).stdout)
+
     def test_client_assertions(self) -> None:
         provider, key, secret = self.provider, SigningKey(), "s" * 32
         provider.people = {"sub": "alice"}

@@ -114,6 +114,7 @@ class Responses(unittest.TestCase):
             for example in (Path(__file__).resolve().parents[2] / "examples").glob("*.nomad.hcl"):
                 self.call("PUT /v1/jobs/parse", {"JobHCL": example.read_text()})
             self.call("PUT /v1/validate/job", {"Job": web_job()})
+            self.call("PUT /v1/runs/node-sizes", {"Job": web_job()})
             self.call("PUT /v1/job/{job_id}/plan", {"Job": web_job("2"), "Diff": True})
             self.call("PUT /v1/job/{job_id}/scale", {"Target": {"Group": "g"}, "Message": "only an event"})
             self.call("PUT /v1/job/{job_id}", {"Job": web_job("2")})

@@ -32,7 +32,7 @@ FIELDS: Overrides = {
     "Namespace": {"Quota": "name", "FairShareWeight": 2.5, "Isolation": "privileged",
                   **omit("VaultConfiguration", "ConsulConfiguration")},
     "NamespaceNodePoolConfiguration": omit("Denied"),
-    "NamespaceRuns": {"Defaults": "slurm"},
+    "NamespaceRuns": {"Defaults": "slurm", "DefaultPartition": "name"},
     "SharedVolume": {"Path": "/home"},
     "NodePool": {"NodeIdentityTTL": 7200 * SECOND},
     "NodePoolSchedulerConfiguration": {"SchedulerAlgorithm": "spread"},

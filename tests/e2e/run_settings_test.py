@@ -93,17 +93,16 @@ class RunSettings(unittest.TestCase):
 
     def test_revert_and_scale(self) -> None:
         self.apply('name = "default"\nruns {}')
-        self.put("carol", "/v1/jobs", {"Job": batch("old")})
+        self.put("alice", "/v1/jobs", {"Job": batch("old")})
         self.apply(NAMESPACE % self.home)
-        scale = {"Count": 1, "Target": {"Group": "g"}}
+        scale, revert = {"Count": 1, "Target": {"Group": "g"}}, {"JobID": "old", "JobVersion": 0}
         self.assertIn("submit the job again", self.refusal("alice", "/v1/job/old/scale", scale))
         self.put("alice", "/v1/jobs", {"Job": batch("old")})
-        self.put("bob", "/v1/job/old/revert", {"JobID": "old", "JobVersion": 0})
-        self.assert_settings("old", "bob")
-        self.assertIn("run as", self.refusal("bob", "/v1/job/old/revert", {"JobID": "old", "JobVersion": 1}))
-        self.assertIn("run as", self.refusal("alice", "/v1/job/old/scale", scale))
-        self.put("bob", "/v1/job/old/scale", scale)
-        self.put("alice", "/v1/job/old/scale", scale | {"Count": 0})
+        self.put("alice", "/v1/job/old/revert", revert)
+        self.assert_settings("old", "alice")
+        for path, body in (("revert", revert), ("scale", scale), ("scale", scale | {"Count": 0})):
+            self.assertIn('belongs to "alice"', self.refusal("bob", f"/v1/job/old/{path}", body))
+        self.put("alice", "/v1/job/old/scale", scale)
 
     def test_dispatch(self) -> None:
         self.put("alice", "/v1/jobs", {"Job": batch("parent") | {"ParameterizedJob": {}}})

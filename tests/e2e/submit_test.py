@@ -5,6 +5,7 @@ import re
 import signal
 import subprocess
 import tempfile
+import time
 import unittest
 from pathlib import Path
 from typing import Any
@@ -107,8 +108,8 @@ class DevAgent(SubmitCase):
         missing = self.start("submit", "no-such-program")
         greedy = self.start("submit", "-memory", "32M", "tail", "/dev/zero")
         no_shell = self.start("submit", "-tty", "no-such-shell")
-        self.assertEqual(no_shell.result(), (125, ""))
-        no_shell.reported('Cannot start command "no-such-shell": not found\\. Check')
+        self.assertEqual(no_shell.result()[0], 125)
+        self.assertIn('"no-such-shell": not found', no_shell.result()[1])
         self.assertEqual((missing.result(), greedy.result()), ((125, ""), (137, "")))
         self.assertRegex(missing.err.read_text(), '"no-such-program": not found')
         self.assertIn("raise -memory", greedy.err.read_text())
@@ -210,26 +211,26 @@ class RestartedAgent(SubmitCase):
         lines = 1_600_000  # more than one log file
         script = f"seq {lines}; echo before >&2; {UNTIL_GO}; echo between; echo after >&2"
         run = self.start("submit", "sh", "-c", script)
-        terminal, terminal_id = self.terminal("sh")
+        terminal, terminal_id = self.terminal("-env", "DROVER_TTY_TIMEOUT=3", "sh")
         terminal.until(r"\$ ")
-        terminal.type("echo kept > file; echo is $((6 * 7))\n")
+        terminal.type("word=kept; echo is $((6 * 7)); sleep 2; echo while $((3 + 4))\n")
         terminal.until("is 42")
         run.printed(f"\n{lines}\n")
         [alloc] = self.agent.allocs(run.run_id())
         self.assertEqual(len(self.agent.log_files(alloc["ID"], "main")), 2)
         self.agent.kill9()
         Path(self.agent.alloc_dir(alloc["ID"]), "alloc/go").touch()
+        terminal.until("The connection is lost")
+        time.sleep(6)  # longer than the terminal's timeout
         self.agent.start()
         code, output = run.result()
         self.assertEqual(code, 0)
         self.assertTrue(output == "".join(f"{n + 1}\n" for n in range(lines)) + "between\n", output[-100:])
         self.assertEqual(re.findall("(?m)^[^=].*", run.err.read_text()), ["before", "after"])
 
-        terminal.until("Press Enter")
-        terminal.type("\n")
-        terminal.until(r"Press Enter(?s:.*)\$ ")
-        terminal.type("cat file; exit\n")
-        terminal.until(r"Press Enter(?s:.*)kept")
+        terminal.until(r"while 7(?s:.*)\$ ")
+        terminal.type("echo it is $word; exit\n")
+        terminal.until("it is kept")
         self.assertEqual((terminal.process.wait(DEADLINE), self.outcome(terminal_id)), (0, "succeeded"))
 
     def test_an_image(self) -> None:

@@ -88,7 +88,7 @@ class Installation(InRoot):
     def test_the_init_and_the_slurm_commands_are_included(self) -> None:
         libexec = f"/{self.prefix}/libexec/drover"
         self.inside("test", "-x", f"{libexec}/drover-init")
-        for command in ("sacct", "sacctmgr", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun"):
+        for command in ("sacct", "sacctmgr", "salloc", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun"):
             self.assertEqual(self.inside("realpath", f"{libexec}/slurm/{command}"), f"/{self.prefix}/bin/drover\n")
         self.assertIn("sbatch", self.inside(f"{libexec}/slurm/sbatch", "--help"))
 

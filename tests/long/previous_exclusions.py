@@ -54,4 +54,10 @@ EXCLUDED_CASES = {
     "images": {
         "RootArtifacts.test_a_full_disk_fails_the_extraction": "calls the private helper drover-confined",
     },
+    "run_settings": {
+        "RunSettings.test_revert_and_scale": "requires that teammates can replace and stop a run of another Unix user",
+    },
+    "submit": {
+        "RestartedAgent.test_output_and_terminals_survive": "requires an agent's restart to end a shell",
+    },
 }

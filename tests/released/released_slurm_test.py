@@ -4,6 +4,7 @@ import gzip
 import re
 import subprocess
 import unittest
+from datetime import datetime
 from pathlib import Path
 from typing import Any, Sequence
 
@@ -41,6 +42,24 @@ def sweep_lines(*values: int) -> list[str]:
     return [f"{value} {ENVIRONMENT} function 0027 2001" for value in values]
 
 
+def corrected_times(recorded: str, found: str) -> str:
+    """Corrects the release's sacct. It gave the elements of a collected array the times of the whole array, and counted
+    from a job's placement instead of its command's start, which here is at most a second later."""
+    heading, *lines = recorded.splitlines()
+    names = heading.split("|")
+    rows = [heading]
+    for line, found_line in zip(lines, found.splitlines()[1:], strict=True):
+        row, now = (dict(zip(names, one.split("|"), strict=True)) for one in (line, found_line))
+        if row["JobName"] == "collected":
+            row |= dict.fromkeys(("Start", "End", "ElapsedRaw", "TotalCPU"), "")
+        elif row["Start"] != "Unknown":
+            later = datetime.fromisoformat(now["Start"]) - datetime.fromisoformat(row["Start"])
+            if later.total_seconds() in (0, 1) and int(row["ElapsedRaw"]) - int(now["ElapsedRaw"]) in (0, 1):
+                row |= {"Start": now["Start"], "ElapsedRaw": now["ElapsedRaw"]}
+        rows.append("|".join(row.values()))
+    return "\n".join(rows) + "\n"
+
+
 def run_record(server: Any, name: str) -> Any:
     return server.get(f"/v1/run/{INDEX['numbers'][name]}?namespace=lab")
 
@@ -64,8 +83,9 @@ class ReleasedSlurm(recorded_cluster.EnrolledCases):
         super().assert_intact(server, changing)
         server.env.update(TZ="UTC")
         for name, command in INDEX["commands"].items():
-            self.assertEqual(server.cli("slurm", *command, token=SECRETS["alice"]).stdout,
-                             (RELEASE.directory / f"answers/{name}.txt").read_text(), name)
+            found = server.cli("slurm", *command, token=SECRETS["alice"]).stdout
+            recorded = (RELEASE.directory / f"answers/{name}.txt").read_text()
+            self.assertEqual(found, corrected_times(recorded, found) if name == "sacct_ended" else recorded, name)
         for name, code in INDEX["exit_codes"].items():
             self.assertEqual(server.cli("job", "wait", "-namespace=lab", RUNS[name], ok=False).returncode, code, name)
 

@@ -3,11 +3,13 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/files.h"
 #include "model/private_environment.h"
 #include "model/status.h"
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/identities.pb.h"
 #include "proto/cluster/namespaces.pb.h"
+#include "proto/cluster/policy.pb.h"
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/testing/server_fixture.h"
 
@@ -109,8 +111,9 @@ class RunAccessTest : public ::testing::Test {
             .entries();
     }
     std::string submit(const model::Job& job, const std::string& secret,
-                       const std::string& private_environment = "") {
+                       const std::string& private_environment = "", bool takes_over = false) {
         JobRegisterRequest request;
+        request.set_take_over(takes_over);
         request.set_private_environment(private_environment);
         *request.mutable_job() = job;
         return refusal<JobRegisterResponse>("Job.Register", request, secret);
@@ -184,12 +187,15 @@ TEST_F(RunAccessTest, PlanWarnsOfAVolumeThatTheTokenCannotMount) {
     EXPECT_THAT(warnings(alice_), ::testing::Not(HasSubstr("mounting")));
 }
 
-TEST_F(RunAccessTest, OnlyTheSameUnixUserRetriesARun) {
+TEST_F(RunAccessTest, OnlyItsOwnerAndOperatorsControlARunOfAUnixUser) {
     map_users();
     ASSERT_EQ(submit(batch_job("j", 1), alice_), "");
-    EXPECT_EQ(control("cancel", bob_), "");
+    EXPECT_THAT(control("cancel", bob_), HasSubstr(R"(belongs to "alice")"));
+    EXPECT_EQ(control("cancel", root_), "");
     report(members("j"), "complete");
-    EXPECT_THAT(control("retry", bob_), HasSubstr("ask \"alice\" to retry it"));
+    ASSERT_EQ(run("j").changes_size(), 1);
+    EXPECT_EQ(run("j").changes(0).action() + " by " + run("j").changes(0).by(), "cancel by Bootstrap Token");
+    EXPECT_THAT(control("retry", bob_), HasSubstr(R"(belongs to "alice")"));
     EXPECT_EQ(control("retry", alice_), "");
 }
 
@@ -213,8 +219,11 @@ TEST_F(RunAccessTest, APrivateEnvironmentStaysWithItsOwner) {
         EXPECT_EQ(run("j").submitter(), "alice");
     }
     job.mutable_task_groups(0)->mutable_tasks(0)->set_kill_timeout(kMinute / 4);
-    ASSERT_EQ(submit(job, bob_), "");
+    EXPECT_THAT(submit(job, bob_), HasSubstr("without its private environment"));
+    EXPECT_EQ(environment(first), "KEY=secret");
+    ASSERT_EQ(submit(job, bob_, "", true), "");
     EXPECT_EQ(run("j").submitter(), "bob");
+    EXPECT_EQ(run("j").changes().rbegin()->action(), "take over");
     EXPECT_FALSE(may_exec(bob_, first));
     EXPECT_EQ(environment(members("j", 4).at(0)), "");
     EXPECT_EQ(refusal<VariableGetResponse>("Variable.Get", variable, root_), "");  // it is gone
@@ -235,8 +244,12 @@ TEST_F(RunAccessTest, AnOperatorExtendsARunForItsOwner) {
     EXPECT_EQ(run("j").submitter(), "alice");
 
     (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["RATE"] = "2";
-    ASSERT_EQ(submit(job, root_), "");
+    EXPECT_THAT(submit(job, root_), HasSubstr("without its Unix user and private environment"));
+    job.mutable_task_groups(0)->mutable_tasks(0)->set_user("2001:2001");  // as `job inspect` shows it
+    EXPECT_THAT(submit(job, bob_, "", true), HasSubstr("Only its owner and operators"));
+    ASSERT_EQ(submit(job, root_, "", true), "");
     EXPECT_EQ(stored_job().task_groups(0).tasks(0).user(), "");
+    EXPECT_FALSE(stored_job().has_private_environment());
 }
 
 TEST_F(RunAccessTest, ATeammatesStartRepeatsOnlyUnfinishedIndexesWithTheirEnvironment) {
@@ -262,6 +275,152 @@ TEST_F(RunAccessTest, ATeammateCannotGiveARunAnotherEnvironment) {
     ASSERT_EQ(submit(job, alice_, "KEY=secret"), "");
     EXPECT_THAT(submit(job, bob_, "KEY=other"), HasSubstr(R"(belongs to "alice")"));
     EXPECT_EQ(environment(members("j").at(0)), "KEY=secret");
+    report(members("j"), "complete");
+    EXPECT_EQ(submit(job, bob_, "KEY=other"), "") << "the ID of a run that has ended is free";
+}
+
+// Fills every field that can name the run, or ask for more of it.
+void aim_at_run(google::protobuf::Message& request, const std::map<std::string, std::string>& values) {
+    using Field = google::protobuf::FieldDescriptor;
+    const auto& reflection = *request.GetReflection();
+    for (int at = 0; at < request.GetDescriptor()->field_count(); ++at) {
+        const auto* field = request.GetDescriptor()->field(at);
+        const auto& name = field->name();
+        if (field->is_repeated()) continue;
+        if (field->cpp_type() == Field::CPPTYPE_STRING && values.contains(name))
+            reflection.SetString(&request, field, values.at(name));
+        if (name == "query" || name == "write")
+            aim_at_run(*reflection.MutableMessage(&request, field), values);
+        if (field->cpp_type() == Field::CPPTYPE_BOOL &&
+            (name == "diffs" || name == "diff" || name == "resources"))
+            reflection.SetBool(&request, field, true);
+    }
+}
+
+std::vector<const google::protobuf::MethodDescriptor*> methods_for_users() {
+    std::vector<const google::protobuf::MethodDescriptor*> methods;
+    for (const auto& name : list_dir("proto/cluster").value()) {
+        const auto* file =
+            google::protobuf::DescriptorPool::generated_pool()->FindFileByName("proto/cluster/" + name);
+        for (int service = 0; file != nullptr && service < file->service_count(); ++service)
+            for (int at = 0; at < file->service(service)->method_count(); ++at)
+                methods.push_back(file->service(service)->method(at));
+    }
+    std::erase_if(methods,
+                  [](const auto* one) { return one->options().GetExtension(policy).right() == "server"; });
+    return methods;
+}
+
+TEST_F(RunAccessTest, NoMethodShowsATeammateAScriptOrLetsThemChangeARun) {
+    static constexpr std::string_view kScript = "private-script";
+    map_users();
+    PutPolicyRequest reads_nodes;
+    reads_nodes.mutable_policy()->set_name("bob");
+    reads_nodes.mutable_policy()->set_rules(
+        R"(namespace "default" { policy = "write" } node { policy = "read" })");
+    ASSERT_EQ(refusal<WriteMeta>("Access.PutPolicy", reads_nodes, root_), "");
+    JobRegisterRequest registration;
+    auto& job = *registration.mutable_job() = with_init(batch_job("j", 1));
+    (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_config()->mutable_fields())["command"]
+        .set_string_value(std::string(kScript));
+    registration.mutable_submission()->set_source(std::string(kScript));
+    registration.mutable_submission()->set_format("hcl2");
+    ASSERT_EQ(refusal<JobRegisterResponse>("Job.Register", registration, alice_), "");
+    const auto alloc_id = members("j").at(0);
+    report(members("j"), "running");
+
+    // Returns the methods whose responses contain the script.
+    const auto revealing_methods = [&](const std::string& secret, bool only_reads) {
+        std::set<std::string> found;
+        for (const auto* method : methods_for_users()) {
+            if (only_reads && method->input_type()->FindFieldByName("query") == nullptr) continue;
+            const std::shared_ptr<google::protobuf::Message> request(
+                google::protobuf::MessageFactory::generated_factory()
+                    ->GetPrototype(method->input_type())
+                    ->New());
+            aim_at_run(*request, {{"auth_token", secret},
+                                  {"job_id", "j"},
+                                  {"alloc_id", alloc_id},
+                                  {"node_id", node_.id()},
+                                  {"action", "cancel"},
+                                  {"text", "private"},
+                                  {"context", "all"}});
+            if (auto* plan = dynamic_cast<JobPlanRequest*>(request.get()))
+                *plan->mutable_job() = batch_job("j", 1);
+            const auto bytes = std::make_shared<std::string>();
+            const auto cancel = std::make_shared<ports::CancelToken>();
+            server_->port().call(
+                *method, request,
+                [bytes](auto response) { *bytes = response ? (*response)->SerializeAsString() : ""; },
+                cancel);
+            advance(kMillisecond);
+            cancel->cancel();
+            if (bytes->contains(kScript)) found.insert(method->service()->name() + "." + method->name());
+        }
+        return found;
+    };
+    const auto for_owner = revealing_methods(alice_, true);
+    for (const char* name : {"Job.Get", "Job.Submission", "Job.Versions", "Alloc.Get", "Event.List"})
+        EXPECT_TRUE(for_owner.contains(name)) << name;
+    const uint64_t before = stored_job().modify_index();
+    EXPECT_EQ(revealing_methods(bob_, false), std::set<std::string>());
+    EXPECT_EQ(stored_job().modify_index(), before);
+    EXPECT_EQ(members("j").size(), 1U);
+    EXPECT_EQ(members("j").at(0), alloc_id);
+
+    ListRequest filtered;
+    filtered.mutable_query()->set_filter(R"(TaskGroups.Tasks.Config.command matches "^private")");
+    EXPECT_EQ(call<JobListResponse>("Job.List", filtered, alice_).value().jobs_size(), 1);
+    EXPECT_EQ(call<JobListResponse>("Job.List", filtered, bob_).value().jobs_size(), 0);
+
+    // The routes that a node answers ask this.
+    for (const auto& right :
+         {"read-fs", "read-logs|read-fs", "alloc-exec", "alloc-lifecycle", "submit-job|gc-allocation"}) {
+        JudgeRequest request;
+        request.set_right(right);
+        request.set_alloc_id(alloc_id);
+        EXPECT_THAT(refusal<JudgeResponse>("Access.Judge", request, bob_),
+                    HasSubstr(R"(belongs to "alice")"));
+        EXPECT_EQ(call<JudgeResponse>("Access.Judge", request, alice_).value().other_person(), "");
+        EXPECT_EQ(call<JudgeResponse>("Access.Judge", request, root_).value().other_person(),
+                  "Bootstrap Token");
+    }
+}
+
+TEST_F(RunAccessTest, APartitionGivesNodesPriorityAndLimits) {
+    PutNamespaceRequest ns;
+    ns.mutable_namespace_()->set_name("default");
+    auto& runs = *ns.mutable_namespace_()->mutable_runs();
+    runs.set_max_time_limit(kHour);
+    auto& debug = *runs.add_partitions();
+    debug.set_name("debug");
+    debug.set_priority(70);
+    debug.add_nodes("elsewhere");
+    debug.set_max_time_limit(2 * kHour);
+    EXPECT_THAT(refusal<WriteMeta>("Namespaces.Put", ns, root_), HasSubstr("the namespace's is only 1h"));
+    debug.set_max_time_limit(kMinute);
+    ASSERT_EQ(refusal<WriteMeta>("Namespaces.Put", ns, root_), "");
+
+    NodeSizesRequest sizes;
+    auto& job = *sizes.mutable_job() = batch_job("j", 1);
+    job.clear_priority();
+    EXPECT_EQ(call<NodeSizesResponse>("Runs.NodeSizes", sizes, bob_).value().sizes(0).nodes(), 1);
+    job.set_partition("typo");
+    EXPECT_THAT(submit(job, alice_), HasSubstr(R"(no partition "typo"; it has: [debug])"));
+    job.set_partition("debug");
+    EXPECT_THAT(call<NodeSizesResponse>("Runs.NodeSizes", sizes, bob_).value().unmet(),
+                HasSubstr("elsewhere"));
+    ASSERT_EQ(submit(job, alice_), "");
+    EXPECT_TRUE(members("j").empty());
+    EXPECT_EQ(run("j").priority(), 70);
+    EXPECT_EQ(run("j").time_limit(), kMinute);
+
+    debug.set_nodes(0, node_.name());
+    ASSERT_EQ(refusal<WriteMeta>("Namespaces.Put", ns, root_), "");
+    ASSERT_EQ(submit(job, root_), "");
+    EXPECT_EQ(stored_job().version(), 0U) << "a changed partition does not move a job";
+    job.mutable_task_groups(0)->set_max_run_duration(2 * kMinute);
+    EXPECT_THAT(submit(job, alice_), HasSubstr(R"(partition "debug" allows at most 1m)"));
 }
 
 TEST_F(RunAccessTest, AnIndexRequeuesOnlyItselfHoweverItEnds) {
@@ -328,13 +487,13 @@ TEST_F(RunAccessTest, GangMemberCannotEnterAnotherUsersVersion) {
     const auto alices = members("j");
     report(alices, "running");
     const auto alices_identity = identity(alices.at(0));
-    ASSERT_EQ(submit(gang("j"), bob_), "");
-    const auto bobs = members("j", 1);
-    report(bobs, "running");
-    const auto bobs_identity = identity(bobs.at(0));
-    EXPECT_TRUE(may_exec(bobs_identity, bobs.at(1)));
-    EXPECT_FALSE(may_exec(bobs_identity, alices.at(1)));
-    EXPECT_FALSE(may_exec(alices_identity, bobs.at(1)));
+    ASSERT_EQ(submit(gang("j"), root_, "", true), "");
+    const auto operators = members("j", 1);
+    report(operators, "running");
+    const auto operators_identity = identity(operators.at(0));
+    EXPECT_TRUE(may_exec(operators_identity, operators.at(1)));
+    EXPECT_FALSE(may_exec(operators_identity, alices.at(1)));
+    EXPECT_FALSE(may_exec(alices_identity, operators.at(1)));
 }
 
 }  // namespace

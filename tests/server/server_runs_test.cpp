@@ -162,7 +162,7 @@ TEST_F(RunsTest, OutcomeOutlivesAStopAndGarbageCollection) {
     EXPECT_EQ(statuses(), "failed: succeeded/1 succeeded/1 failed/1");
     EXPECT_TRUE(read().archived());
     EXPECT_EQ(read().exit_code(), 7);
-    EXPECT_EQ(read().indexes_size(), 2);
+    EXPECT_EQ(read().indexes(1).node_name(), client_.node.name());
     EXPECT_EQ(list().runs_size(), 1);
     EXPECT_THAT(control("retry"), HasSubstr("was garbage-collected"));
     auto next = batch_job("next", 1);
@@ -487,6 +487,138 @@ TEST_F(RunsTest, PrefixSelectsLiveAndCollectedRuns) {
     RunListRequest request;
     request.mutable_query()->set_prefix("j");
     EXPECT_EQ(ask<RunListResponse>(server_->port(), "Runs.List", request).runs_size(), 2);
+}
+
+class RunChainsTest : public RunsTest {
+ protected:
+    static model::Job follower(const std::string& id, const std::string& awaited, const std::string& after) {
+        auto job = batch_job(id, 1);
+        auto& dependency = *job.add_dependencies();
+        dependency.set_job_id(awaited);
+        dependency.set_after(after);
+        return job;
+    }
+    std::string refusal(const model::Job& job) {
+        JobRegisterRequest request;
+        *request.mutable_job() = job;
+        const auto response = call_rpc<JobRegisterResponse>(server_->port(), "Job.Register", request);
+        return response ? "" : response.error().message();
+    }
+    std::string index_statuses(const std::string& id) {
+        std::string text;
+        for (const auto& range : read(id).indexes())
+            for (int64_t i = range.first(); i <= range.last(); ++i) text += range.status()[0];
+        return text;
+    }
+    void cancel(const std::string& id) {
+        JobDeregisterRequest request;
+        request.set_job_id(id);
+        ASSERT_TRUE(call_rpc<JobDeregisterResponse>(server_->port(), "Job.Deregister", request));
+    }
+};
+
+TEST_F(RunChainsTest, ASkippedJobMeetsAFailureOnlyIfThatIsAllowed) {
+    run(*server_, array(1, 0));
+    run(*server_, follower("second", "j", "failure"));
+    run(*server_, follower("handler", "second", "failure"));
+    auto third = follower("third", "second", "failure");
+    third.mutable_dependencies(0)->set_unless_skipped(true);
+    run(*server_, third);
+    end(0, 0);
+    EXPECT_EQ(read("second").status(), "skipped");
+    EXPECT_EQ(read("handler").status(), "running");
+    EXPECT_EQ(read("third").status(), "skipped");
+}
+
+TEST_F(RunChainsTest, ADependencyOnAnIndexIgnoresTheOthers) {
+    run(*server_, array(3, 3));
+    const auto after_index = [&](const std::string& id, int64_t index) {
+        auto job = follower(id, "j", "success");
+        job.mutable_dependencies(0)->set_index(index);
+        return refusal(job);
+    };
+    EXPECT_THAT(after_index("none", 3), HasSubstr("has no index 3: expected 0 to 2"));
+    EXPECT_EQ(after_index("first", 0) + after_index("second", 1), "");
+    end(1, 7);
+    EXPECT_EQ(read("first").status() + " " + read("second").status(), "waiting skipped");
+    end(0, 0);
+    EXPECT_EQ(read("first").status(), "running");
+    end(2, 0);
+    purge();
+    EXPECT_EQ(after_index("late", 2), "");
+    EXPECT_EQ(read("late").status(), "running");
+}
+
+TEST_F(RunChainsTest, PairedIndexesFollowTheirCounterpartsByValue) {
+    (*client_.node.mutable_attributes())["drover.feature_level"] = "4";  // for array values
+    ASSERT_TRUE(client_.register_node());
+    auto first = array(3, 3);
+    first.mutable_task_groups(0)->set_array_values("1-3");
+    run(*server_, first);
+    end(0, 0);
+    auto second = follower("second", "j", "success");
+    second.mutable_dependencies(0)->set_paired(true);
+    second.mutable_task_groups(0)->set_count(4);
+    second.mutable_task_groups(0)->set_max_concurrent(4);
+    run(*server_, second);
+    EXPECT_EQ(index_statuses("second"), "wrww");  // waiting, running
+    end(2, 1);
+    EXPECT_EQ(index_statuses("second"), "wrwc");  // cancelled
+    end(1, 0);
+    EXPECT_EQ(index_statuses("second"), "crrc");
+}
+
+TEST_F(RunChainsTest, ASingletonWaitsForAllEarlierRunsOfItsName) {
+    for (const char* id : {"j", "second", "third"}) {
+        auto job = array(1, 0);
+        job.set_id(id);
+        job.set_name("training");
+        job.set_singleton(true);
+        run(*server_, job);
+    }
+    cancel("second");
+    EXPECT_EQ(read("third").status(), "waiting");
+    end(0, 1);
+    EXPECT_EQ(read("third").status(), "running");
+}
+
+TEST_F(RunChainsTest, AJobWaitsForItsStartTime) {
+    auto job = array(1, 0);
+    job.set_start_after("soon");
+    EXPECT_THAT(refusal(job), HasSubstr("expected a time such as"));
+    job.set_start_after(format_rfc3339(runtime().unix_now() + kHour));
+    run(*server_, job);
+    EXPECT_EQ(statuses(), "waiting: waiting/0");
+    cancel("j");
+    EXPECT_EQ(read().status(), "cancelled");
+    job.set_start_after(format_rfc3339(runtime().unix_now() + kMinute));
+    run(*server_, job);
+    advance(kMinute - kSecond);
+    EXPECT_TRUE(allocs_of(*server_, "j").empty());
+    ASSERT_TRUE(client_.register_node());
+    advance(2 * kSecond);
+    EXPECT_EQ(allocs_of(*server_, "j").size(), 1U);
+}
+
+TEST_F(RunChainsTest, EachIndexKeepsItsResultNodeAndTimesAfterItsAllocation) {
+    constexpr int64_t kCount = 540;  // more ranges than a record lists
+    run(*server_, array(kCount, 2));
+    for (int64_t index = 0; index < kCount; ++index) {
+        advance(kMillisecond);
+        end(index, index % 2);
+    }
+    const auto before = read();
+    purge();
+    const auto after = read();
+    ASSERT_TRUE(after.archived());
+    ASSERT_EQ(after.indexes_size(), kCount);
+    for (int at = 0; at < kCount; ++at) {
+        const auto &kept = after.indexes(at), &live = before.indexes(at);
+        ASSERT_EQ(kept.status(), at % 2 == 0 ? "succeeded" : "failed") << at;
+        ASSERT_EQ(kept.node_name(), client_.node.name());
+        ASSERT_EQ(kept.start_time() / kMillisecond, live.start_time() / kMillisecond);
+        ASSERT_EQ(kept.finish_time() / kMillisecond, live.finish_time() / kMillisecond);
+    }
 }
 
 }  // namespace

@@ -17,7 +17,8 @@ OPERATIONS = {f"{method.upper()} {path}": operation
 WEBSOCKET_HEADERS = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
                      "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA=="}
 # The prefixes of the paths at which PUT and DELETE write nothing to the log.
-NO_WRITE = ("/v1/acl/identity/", "/v1/acl/oidc/auth-url", "/v1/agent/", "/v1/client/",
+NO_WRITE = ("/v1/runs/node-sizes",
+            "/v1/acl/identity/", "/v1/acl/oidc/auth-url", "/v1/agent/", "/v1/client/",
             "/v1/operator/snapshot/preview",
             "/v1/jobs/parse", "/v1/operator/raft/transfer-leadership", "/v1/system/reconcile/", "/v1/validate/")
 # The suffixes of the paths that return an index although they may change nothing.

@@ -94,6 +94,7 @@ Status env_hook(TaskContext& context) {
     config.user = context.dynamic_user != 0 ? fmt::format("nomad-{}", context.dynamic_user)
                                             : interpolate(task.user(), context.env);
     config.isolation = required_isolation(alloc.isolation());
+    config.user_namespaces = alloc.user_namespaces() && config.isolation != Isolation::Restricted;
     config.account = task_account(context);
     if (has_login && config.account && !config.account->name.empty()) {  // whose names the env block may use
         add_login(*config.account, input.host_env);

@@ -40,6 +40,8 @@ Result<init::Entries> init_settings(const TaskContext& context) {
          std::to_string(std::min(task.kill_timeout(), context.client->max_kill_timeout()) / kMillisecond)},
         {"umask", block.umask()}};
     if (block.steps() && context.alloc->gang().rank() > 0) return settings;
+    if (!block.session().empty())
+        settings["session"] = context.alloc->gang().rank() > 0 ? "idle" : block.session();
     const auto values = file_pattern_values(context);
     settings["input"] = expand_file_pattern(block.input(), values);
     settings["output"] = expand_file_pattern(block.output(), values);

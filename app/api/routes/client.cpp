@@ -209,7 +209,7 @@ void restart(const ExchangePtr& exchange) {
     model::AllocationRestartRequest body;
     if (!trim(exchange->request.body).empty() && !read_body(exchange, body)) return;
     at_alloc(exchange, [body](const ExchangePtr& on, ports::NodePort& node) {
-        answer_status(on, node.restart_alloc(on->args[0], body.task_name(), body.all_tasks()));
+        answer_status(on, node.restart_alloc(on->args[0], body.task_name(), body.all_tasks(), on->requester));
     });
 }
 
@@ -217,7 +217,7 @@ void signal(const ExchangePtr& exchange) {
     model::AllocSignalRequest body;
     if (!read_body(exchange, body)) return;
     at_alloc(exchange, [body](const ExchangePtr& on, ports::NodePort& node) {
-        answer_status(on, node.signal_alloc(on->args[0], body.task(), body.signal()));
+        answer_status(on, node.signal_alloc(on->args[0], body.task(), body.signal(), on->requester));
     });
 }
 

@@ -84,6 +84,7 @@ void batch_queue(const ExchangePtr& exchange) {
     cluster::QueueRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
     if (const auto job = exchange->request.param("job")) request.set_job_id(std::string(*job));
+    request.set_omit_reason(exchange->request.param_or("omit_reason", ""));
     ask<cluster::QueueResponse>(
         exchange, "Queue.List", std::move(request), [](const ExchangePtr& on, auto& response) {
             on->reply_json(model::json::encode(response.queue()), meta_headers(response.meta()));
@@ -238,6 +239,8 @@ constexpr Route kClusterRoutes[] = {
          .param("ended_after")
          .param("indexes")
          .returns("runs")},
+    {"PUT", "/v1/runs/node-sizes",
+     rpc<cluster::NodeSizesRequest>("Runs.NodeSizes").body().on_error(fail_run_request)},
     {"GET", "/v1/run/**",
      rpc<cluster::RunGetRequest>("Runs.Get")
          .path("job_id")

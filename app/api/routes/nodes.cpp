@@ -18,7 +18,11 @@ namespace {
 bool nodes_query(const ExchangePtr& exchange, cluster::NodeListRequest& request) {
     bool resources = false;
     bool os = false;
-    if (!read_flag(exchange, "resources", resources) || !read_flag(exchange, "os", os)) return false;
+    bool allocated = false;
+    if (!read_flag(exchange, "resources", resources) || !read_flag(exchange, "os", os) ||
+        !read_flag(exchange, "allocated", allocated))
+        return false;
+    request.set_allocated(allocated);
     request.set_resources(resources);
     request.set_os(os);
     return read_query(exchange, *request.mutable_query());

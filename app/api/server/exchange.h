@@ -67,6 +67,7 @@ class Exchange : public std::enable_shared_from_this<Exchange>, private ports::C
     const Request request;
     std::vector<std::string> args;  // what the route's wildcards matched, decoded
     std::string_view right;         // of the route: what the caller needs
+    std::string requester = "User";  // for events; names the token if it acts on someone else's run
     bool any_origin = false;        // pages of other sites may read the answer (CORS)
     std::shared_ptr<AuditRecord> audit;  // null: it is not written down
     Services& services;

@@ -197,6 +197,8 @@ void judge(const ExchangePtr& exchange, const Route& route) {
                   if (!judged) return perform(exchange, route);
                   if (!judged->allowed()) return exchange->fail(permission_denied_error());
                   if (of_alloc && judged->node_id().empty()) return exchange->fail(404, "alloc not found");
+                  if (!judged->other_person().empty())
+                      exchange->requester = fmt::format("Token {:?}", judged->other_person());
                   auto repeated = request;
                   set_caller(*exchange, region, repeated);
                   judge_again_later(exchange, repeated);

@@ -219,7 +219,8 @@ class FakeNode final : public ports::NodePort {
     }
     Result<model::AllocChecks> alloc_checks(const std::string&) override { return checks; }
     Result<model::HostStats> host_stats() override { return host; }
-    Status restart_alloc(const std::string&, const std::string& task, bool all) override {
+    Status restart_alloc(const std::string&, const std::string& task, bool all,
+                         const std::string& /*requester*/) override {
         last_call = fmt::format("restart {} {}", task, all);
         return {};
     }
@@ -228,7 +229,8 @@ class FakeNode final : public ports::NodePort {
         return {};
     }
     Result<std::string> pause_state(const std::string&, const std::string&) override { return std::string(); }
-    Status signal_alloc(const std::string&, const std::string& task, const std::string& signal) override {
+    Status signal_alloc(const std::string&, const std::string& task, const std::string& signal,
+                        const std::string& /*requester*/) override {
         last_call = fmt::format("signal {} {}", task, signal);
         return {};
     }

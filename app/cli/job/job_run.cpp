@@ -73,6 +73,7 @@ int job_run(Invocation& in) {
     request.set_policy_override(in.on("policy-override"));
     request.set_preserve_counts(in.on("preserve-counts"));
     request.set_preserve_resources(in.on("preserve-resources"));
+    request.set_take_over(in.on("take-over"));
     request.set_eval_priority(in.number("eval-priority"));
 
     cluster::JobRegisterResponse response;
@@ -228,6 +229,7 @@ int job_plan(Invocation& in) {
     add_config_places(in.args[0], submission, *request.mutable_config_places());
     request.set_diff(true);
     request.set_explain(in.on("explain"));
+    request.set_take_over(in.on("take-over"));
     request.set_policy_override(in.on("policy-override"));
     model::json::EncodeOptions encode;
     encode.view = model::json::View::Api;
@@ -270,19 +272,22 @@ std::vector<Command> job_run_commands() {
              "and 1 on any other failure.\n\nWith -wait, it returns when the job has finished. It then exits "
              "with 0 if it succeeded, 3 if it failed, timed out or did not run, and 1 if it was stopped or "
              "changed, or the outcome is unknown.",
-         .flags = with(job_file_flags(),
-                       {kDetach,
-                        {"wait", kBool, "Wait for a batch job to finish, and show its progress."},
-                        kVerbose,
-                        kUi,
-                        {"check-index", kText,
-                         "Submit only if the job has this modify index; 0 means that it must not exist."},
-                        {"output", kBool, "Print the job as API JSON instead of submitting it."},
-                        kPolicyOverride,
-                        {"preserve-counts", kBool, "Keep the counts of existing groups."},
-                        {"preserve-resources", kBool, "Keep the resources of existing tasks."},
-                        {"eval-priority", kInt, "The evaluation's priority. Default: the job's priority."},
-                        {"consul-namespace", kText, "The job's Consul namespace."}}),
+         .flags = with(
+             job_file_flags(),
+             {kDetach,
+              {"wait", kBool, "Wait for a batch job to finish, and show its progress."},
+              kVerbose,
+              kUi,
+              {"check-index", kText,
+               "Submit only if the job has this modify index; 0 means that it must not exist."},
+              {"output", kBool, "Print the job as API JSON instead of submitting it."},
+              kPolicyOverride,
+              {"preserve-counts", kBool, "Keep the counts of existing groups."},
+              {"preserve-resources", kBool, "Keep the resources of existing tasks."},
+              {"take-over", kBool,
+               "Make someone else's run yours. It starts again without their Unix user and environment."},
+              {"eval-priority", kInt, "The evaluation's priority. Default: the job's priority."},
+              {"consul-namespace", kText, "The job's Consul namespace."}}),
          .args = one_argument("<path>"),
          .run = job_run},
         {.name = "job validate",
@@ -304,6 +309,7 @@ std::vector<Command> job_run_commands() {
               kTemplate,
               {"diff", kBool, "Show the differences from the registered job.", "true"},
               {"explain", kBool, "Show where each group would be placed, with the scores of the best nodes."},
+              {"take-over", kBool, "Plan as 'job run -take-over' would run."},
               {"json-output", kBool, "Print the plan as JSON."},
               kPolicyOverride}),
          .args = one_argument("<path>"),

@@ -158,7 +158,9 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
     if (facts.summary.dependencies().empty()) return;
     std::vector<Row> rows = {{"Job ID", "After", "Status", "Outcome"}};
     for (const auto& dependency : facts.summary.dependencies())
-        rows.push_back({dependency.job_id(), dependency.after(), dependency.status(), dependency.outcome()});
+        rows.push_back(
+            {dependency.job_id() + (dependency.has_index() ? fmt::format("[{}]", dependency.index()) : ""),
+             dependency.after(), dependency.status(), dependency.outcome()});
     title("Dependencies");
     in_.io.line(table(rows));
     const auto status = model::dependencies_status(&facts.summary);

@@ -120,6 +120,11 @@ std::vector<std::pair<std::string, std::string>> run_facts(const model::Run& run
     if (run.number() != 0) facts.emplace_back("Run Number", std::to_string(run.number()));
     if (!run.array_values().empty()) facts.emplace_back("Array Values", run.array_values());
     if (!run.stopped_by().empty()) facts.emplace_back("Stopped By", run.stopped_by());
+    if (!run.partition().empty()) facts.emplace_back("Partition", run.partition());
+    for (const auto& change : run.changes())
+        facts.emplace_back("Changed By",
+                           fmt::format("{} ({}, {})", change.by(), change.action(),
+                                       format_local_rfc3339(change.time() / kSecond * kSecond)));
     const auto& usage = run.usage();
     if (usage.memory_kills() > 0) facts.emplace_back("Memory Kills", std::to_string(usage.memory_kills()));
     if (usage.cpu_time() > 0) {

@@ -11,6 +11,7 @@
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/namespace/quota_text.h"
+#include "model/partitions.h"
 #include "proto/cluster/namespaces.pb.h"
 #include "proto/model/model.pb.h"
 #include "proto/model/namespace_file.pb.h"
@@ -172,7 +173,30 @@ int namespace_list(Invocation& in) {
     return kExitOk;
 }
 
-void show_run_settings(Invocation& in, const model::NamespaceRuns& runs) {
+// The first row is for runs without a partition.
+std::string partitions_table(const model::Namespace& ns) {
+    std::vector<Row> rows = {{"Partition", "Pool", "Nodes", "Priority", "Default Time", "Max Time",
+                              "CPUs/GPU", "MB/GPU", "MB/CPU"}};
+    const auto number = [](int64_t value) { return value > 0 ? std::to_string(value) : "-"; };
+    const auto time = [](int64_t value) { return value > 0 ? format_duration(value) : "-"; };
+    const auto add = [&](const model::Partition& partition, std::string name) {
+        const auto limits = model::run_limits_in(ns, partition.name());
+        std::vector<std::string> nodes(partition.nodes().begin(), partition.nodes().end());
+        if (!partition.node_class().empty()) nodes.insert(nodes.begin(), "class " + partition.node_class());
+        rows.push_back({std::move(name), model::pool_of(ns, &partition),
+                        nodes.empty() ? "all" : join(nodes, ","), number(partition.priority()),
+                        time(limits.default_time_limit()), time(limits.max_time_limit()),
+                        number(limits.default_cpus_per_gpu()), number(limits.default_memory_per_gpu()),
+                        number(limits.default_memory_per_cpu())});
+    };
+    add(model::Partition(), "<none>");
+    for (const auto& partition : ns.runs().partitions())
+        add(partition, partition.name() + (partition.name() == ns.runs().default_partition() ? "*" : ""));
+    return table(rows);
+}
+
+void show_run_settings(Invocation& in, const model::Namespace& ns) {
+    const auto& runs = ns.runs();
     const auto limit = [](int64_t ns) { return ns > 0 ? format_duration(ns) : "<none>"; };
     std::vector<std::string> volumes;
     for (const auto& volume : runs.volumes())
@@ -187,6 +211,10 @@ void show_run_settings(Invocation& in, const model::NamespaceRuns& runs) {
          {"Queue GPU Services", true_or_false(runs.queue_gpu_services())},
          {"Defaults", runs.defaults().empty() ? "drover" : runs.defaults()},
          {"Default Disk", runs.default_disk() > 0 ? fmt::format("{} MB", runs.default_disk()) : "<none>"}}));
+    if (runs.user_namespaces()) in.io.line("\nBatch tasks may create user namespaces.");
+    if (!runs.partitions().empty() || runs.default_cpus_per_gpu() > 0 || runs.default_memory_per_gpu() > 0 ||
+        runs.default_memory_per_cpu() > 0)
+        in.io.line("\n" + partitions_table(ns));
     if (runs.users().empty()) return;
     std::vector<Row> rows = {{"Token Name", "Unix User"}};
     for (const auto& [token, user] : runs.users()) rows.push_back({token, user});
@@ -217,7 +245,7 @@ int namespace_status(Invocation& in) {
         in.io.line("\n" + in.io.bold("Fair Share"));
         in.io.line(fmt::format("Weight = {}", one->fair_share_weight()));
     }
-    if (one->has_runs()) show_run_settings(in, one->runs());
+    if (one->has_runs()) show_run_settings(in, *one);
     if (!one->meta().empty()) {
         const std::map<std::string, std::string> sorted(one->meta().begin(), one->meta().end());
         in.io.line("\n" + in.io.bold("Metadata"));

@@ -3,6 +3,9 @@
 
 #include <re2/re2.h>
 
+#include <ctime>
+#include <map>
+
 #include "base/clock.h"
 #include "base/strings.h"
 
@@ -56,6 +59,35 @@ std::string slurm_duration(int64_t ns, bool is_short) {
 std::string slurm_time(int64_t unix_ns, std::string_view absent) {
     return unix_ns == 0 ? std::string(absent)
                         : format_local_rfc3339(unix_ns).substr(0, sizeof "2000-01-01T00:00:00" - 1);
+}
+
+std::optional<int64_t> parse_slurm_date(const std::string& text, Tense tense) {
+    static const std::map<std::string, int64_t> kUnits = {{"", 1},        {"second", 1},   {"minute", 60},
+                                                          {"hour", 3600}, {"day", 86'400}, {"week", 604'800}};
+    static const std::map<std::string, std::string> kNamedTimes = {
+        {"midnight", "00:00"}, {"noon", "12:00"}, {"fika", "15:00"}, {"teatime", "16:00"}};
+    const std::time_t now = unix_now() / kSecond;
+    std::string unit;
+    if (text == "now") return now;
+    if (int count = 0;
+        RE2::FullMatch(text, R"(now([+-]\d{1,8})([a-z]*?)s?)", &count, &unit) && kUnits.contains(unit))
+        return now + count * kUnits.at(unit);
+    const auto& written = kNamedTimes.contains(text) ? kNamedTimes.at(text) : text;
+    for (const std::string format :
+         {"%Y-%m-%dT%T", "%Y-%m-%dT%R", "%Y-%m-%d", "%m/%d/%y", "%m/%d", "%T", "%R", "today", "tomorrow"}) {
+        std::tm time{};
+        ::localtime_r(&now, &time);
+        time.tm_hour = time.tm_min = time.tm_sec = 0;
+        time.tm_isdst = -1;
+        if (const char* end = ::strptime(written.c_str(), format.c_str(), &time);
+            end == nullptr || *end != '\0')
+            continue;
+        auto today = time;
+        const bool has_passed = (format == "%T" || format == "%R") && std::mktime(&today) < now;
+        if (format == "tomorrow" || (has_passed && tense == Tense::Future)) ++time.tm_mday;
+        return std::mktime(&time);
+    }
+    return std::nullopt;
 }
 
 }  // namespace drover::cli::slurm

@@ -22,10 +22,14 @@ struct Program {
 constexpr auto kPrograms = std::to_array<Program>({
     {"sbatch", "[SCRIPT [ARGUMENT...]]", sbatch},
     {"srun", "COMMAND [ARGUMENT...]", srun},
+    {"salloc", "[COMMAND [ARGUMENT...]]", salloc},
     {"squeue", "", squeue},
     {"sacct", "", sacct},
     {"scancel", "[JOB...]", scancel},
-    {"scontrol", "show job|node|partition|hostnames|config, or hold|release|requeue JOB...", scontrol},
+    {"scontrol",
+     "show job|node|partition|hostnames|config, update JobId=JOB KEY=VALUE..., or hold|release|requeue "
+     "JOB...",
+     scontrol},
     {"sinfo", "", sinfo},
     {"sacctmgr", "list user|associations format=account", sacctmgr},
 });
@@ -62,9 +66,9 @@ int run_slurm(const std::vector<std::string>& words, Streams& io) {
         const bool asked = name == "-h" || name == "-help" || name == "--help";
         (asked ? io.out : io.err)(
             "Usage: drover slurm path | <command> [<args>...]\n\n"
-            "  Runs sbatch, srun, squeue, sacct, scancel, sinfo or scontrol with Slurm's\n"
-            "  options. 'drover slurm path' prints the directory that has these commands\n"
-            "  under their own names, for your PATH.\n");
+            "  Runs sbatch, srun, salloc, squeue, sacct, scancel, sinfo or scontrol with\n"
+            "  Slurm's options. 'drover slurm path' prints the directory that has these\n"
+            "  commands under their own names, for your PATH.\n");
         return asked ? kExitOk : kExitError;
     }
     Call call{name, Options(name), {}, io};

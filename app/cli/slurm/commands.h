@@ -24,6 +24,7 @@ Result<api::Client> connect_to(const std::string& ns);
 
 Result<int> sbatch(Call& call);
 Result<int> srun(Call& call);
+Result<int> salloc(Call& call);
 Result<int> squeue(Call& call);
 Result<int> sacct(Call& call);
 Result<int> scancel(Call& call);
@@ -34,6 +35,9 @@ Result<int> sacctmgr(Call& call);
 // For `scontrol show`. Without names, they show all.
 Status show_nodes(const Call& call, const std::vector<std::string>& names);
 Status show_partitions(const Call& call, const std::vector<std::string>& names);
+
+// For `scontrol update`.
+Result<int> update_job(const std::vector<std::string>& words, const Call& call);
 
 bool is_command(std::string_view name);
 

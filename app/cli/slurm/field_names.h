@@ -26,7 +26,7 @@ inline constexpr std::string_view kAccountingFieldNames =
 inline constexpr std::string_view kOtherQueueFieldNames =
     "AccrueTime admin_comment AllocSID BatchFlag BoardsPerNode BurstBuffer BurstBufferState "
     "ClusterFeature Contiguous Cores CoreSpec CPUFreq cpus-per-task cpus-per-tres Deadline DelayBoot "
-    "Dependency EligibleTime Feature GroupID GroupName HetJobID HetJobIDSet HetJobOffset LastSchedEval "
+    "EligibleTime Feature GroupID GroupName HetJobID HetJobIDSet HetJobOffset LastSchedEval "
     "Licenses MaxCPUs MaxNodes mem-per-tres MinCpus MinTime MinTmpDisk Network Nice NTPerBoard NTPerCore "
     "NTPerNode NTPerSocket NumTasks Origin OriginRaw OverSubscribe PendingTime PreemptTime Prefer Profile "
     "Reboot ReqSwitch Requeue ResizeTime ResvPort SchedNodes SCT SelectJobInfo SiblingsActive "
@@ -36,7 +36,7 @@ inline constexpr std::string_view kOtherQueueFieldNames =
 
 // The letters of squeue --format that drover lacks, each with its heading.
 inline constexpr std::string_view kOtherQueueLetters =
-    "c=MIN_CPUS d=MIN_TMP_DISK E=DEPENDENCY f=FEATURES g=GROUP G=GROUP h=OVER_SUBSCRIBE "
+    "c=MIN_CPUS d=MIN_TMP_DISK f=FEATURES g=GROUP G=GROUP h=OVER_SUBSCRIBE "
     "H=SOCKETS_PER_NODE I=CORES_PER_SOCKET J=THREADS_PER_CORE n=REQ_NODES O=CONTIGUOUS q=QOS "
     "s=SELECT_JOBINFO U=UID v=RESERVATION w=WCKEY W=LICENSES x=EXC_NODES X=CORE_SPEC y=NICE Y=SCHEDNODES "
     "z=S:C:T";

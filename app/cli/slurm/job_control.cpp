@@ -88,7 +88,7 @@ Result<int> change_jobs(const Call& call, const std::string& action, const std::
 Status show_jobs(const Call& call, const std::vector<std::string>& ids) {
     constexpr std::array kLines = {"JobName",
                                    "RunID User Account Partition Priority",
-                                   "JobState Reason Restarts ExitCode",
+                                   "JobState Reason Dependency Restarts ExitCode",
                                    "RunTime TimeLimit",
                                    "SubmitTime StartTime EndTime",
                                    "NodeList",
@@ -174,10 +174,12 @@ Result<int> scontrol(Call& call) {
     const auto verb = words.size() < 2 ? "" : to_lower(words[0]);
     if (verb == "hold" || verb == "release" || verb == "requeue")
         return change_jobs(call, verb, {words.begin() + 1, words.end()});
+    if (verb == "update") return update_job({words.begin() + 1, words.end()}, call);
     if (verb != "show")
-        return make_error(Code::InvalidArgument,
-                          "{:?} is not supported: expected show, hold, release or requeue with an argument",
-                          join(words, " "));
+        return make_error(
+            Code::InvalidArgument,
+            "{:?} is not supported: expected show, update, hold, release or requeue with an argument",
+            join(words, " "));
     DROVER_CHECK(show_entity(call, to_lower(words[1]), {words.begin() + 2, words.end()}));
     return kExitOk;
 }

@@ -5,11 +5,15 @@
 #include <ranges>
 
 #include "base/file_pattern.h"
+#include "base/number_list.h"
 #include "cli/framework/support.h"
+#include "cli/job/run_ref.h"
 #include "cli/slurm/columns.h"
 #include "cli/slurm/field_names.h"
 #include "cli/submit/run_spec.h"
+#include "model/dependencies.h"
 #include "model/runs.h"
+#include "proto/cluster/queue.pb.h"
 
 namespace drover::cli::slurm {
 namespace {
@@ -69,21 +73,75 @@ std::string state_field(FieldReader& in, const JobRow& row) {
 
 // A record does not tell a signal from the code that a shell gives for it.
 std::string exit_field(FieldReader& /*in*/, const JobRow& row) {
+    if (row.state.empty()) return "";
     if (row.result.status() != model::kRunFailed) return "0:0";
     const int64_t code = std::max<int64_t>(1, row.result.exit_code());
     return code > 128 && code < 160 ? fmt::format("0:{}", code - 128) : fmt::format("{}:0", code);
 }
 
-std::string reason_field(FieldReader& /*in*/, const JobRow& row) {
+std::string reason_field(FieldReader& in, const JobRow& row) {
+    static const std::map<std::string, std::string> kQueueReasons = {{"never-fits", "BadConstraints"},
+                                                                     {"nodes", "ReqNodeNotAvail"},
+                                                                     {"quota", "AssociationResourceLimit"},
+                                                                     {"delay", "BeginTime"},
+                                                                     {"dependency", "Dependency"}};
     const auto& run = *row.run;
     if (row.result.status() == model::kRunSkipped) return "DependencyNeverSatisfied";
     if (row.result.status() == model::kRunHeld) return "JobHeldUser";
     if (row.state == "FAILED") return row.result.exit_code() == 0 ? "JobLaunchFailure" : "NonZeroExitCode";
     if (row.state != "PENDING") return "None";
+    if (row.result.starting()) return "Prolog";
     if (run.awaits_dependency()) return "Dependency";
     const auto running = run.counts().find(std::string(model::kRunRunning));
-    return running != run.counts().end() && running->second == run.max_concurrent() ? "JobArrayTaskLimit"
-                                                                                    : "Resources";
+    if (running != run.counts().end() && running->second == run.max_concurrent()) return "JobArrayTaskLimit";
+    const auto known = kQueueReasons.find(in.queued(row, FieldReader::Entries::Unusual).reason());
+    return known == kQueueReasons.end() ? "Resources" : known->second;
+}
+
+std::string start_field(FieldReader& in, const JobRow& row) {
+    if (row.state != "PENDING" || in.style == FieldStyle::Accounting)
+        return time_text(in, row.result.start_time());
+    const auto& queued = in.queued(row, FieldReader::Entries::All);
+    return time_text(
+        in, queued.reason() == "delay" ? model::earliest_start(in.job(row)) : queued.expected_start());
+}
+
+std::string dependency_field(FieldReader& in, const JobRow& row) {
+    static const std::map<std::string, std::string> kTypes = {
+        {"success", "afterok"}, {"failure", "afternotok"}, {"any", "afterany"}, {"start", "after"}};
+    model::JobSummary summary;
+    auto client = connect_to(row.run->namespace_());
+    if (row.state != "PENDING" || !client ||
+        !client->get_message(job_path(row.run->job_id(), "/summary"), summary))
+        return "(null)";
+    std::vector<std::string> parts;
+    const bool is_singleton = in.job(row).singleton();
+    for (const auto& one : summary.dependencies()) {
+        if (one.status() != model::kDependencyWaiting || !kTypes.contains(one.after())) continue;
+        const bool is_named =
+            std::ranges::contains(in.job(row).dependencies(), one.job_id(), &model::JobDependency::job_id);
+        if (is_singleton && !is_named) {
+            parts.emplace_back("singleton(unfulfilled)");
+            break;  // these come last
+        }
+        const auto other = get_run(*client, one.job_id(), true).value_or(model::Run());
+        const auto values = parse_number_list(other.array_values()).value_or(std::vector<int64_t>());
+        const int64_t value =
+            one.index() < std::ssize(values) ? values[static_cast<size_t>(one.index())] : one.index();
+        parts.push_back(fmt::format("{}:{}{}(unfulfilled)",
+                                    one.paired() ? "aftercorr" : kTypes.at(one.after()), other.number(),
+                                    one.has_index() ? fmt::format("_{}", value) : ""));
+    }
+    return parts.empty() ? "(null)" : join(parts, ",");
+}
+
+// Leaves out a value that depends on times which a large record lacks.
+template <auto Read>
+std::string if_timed(FieldReader& in, const JobRow& row) {
+    const bool is_untimed =
+        row.ended() && row.result.start_time() == 0 &&
+        (row.result.attempts() > 0 || row.result.status() == model::kRunSucceeded || row.state.empty());
+    return is_untimed ? "" : Read(in, row);
 }
 
 std::string resources_field(FieldReader& /*in*/, const JobRow& row) {
@@ -156,7 +214,8 @@ std::string gres_field(FieldReader& /*in*/, const JobRow& row) {
 }
 
 std::string peak_memory_field(FieldReader& /*in*/, const JobRow& row) {
-    return row.result.has_usage() ? fmt::format("{}K", row.result.usage().peak_memory_mb() << 10) : "";
+    return row.result.usage().cpu_time() > 0 ? fmt::format("{}K", row.result.usage().peak_memory_mb() << 10)
+                                             : "";
 }
 
 std::string restarts_field(FieldReader& /*in*/, const JobRow& row) {
@@ -184,15 +243,16 @@ constexpr auto kJobFields = std::to_array<JobField>({
     {"JobName Name j", "NAME", 10, [](In, Of row) { return row.run->name(); }},
     {"User UserName u", "USER", 9, user_field},
     {"Account a", "ACCOUNT", 10, [](In, Of row) { return row.run->namespace_(); }},
-    {"Partition P", "PARTITION", 10, [](In, Of row) { return row.run->node_pool(); }},
+    {"Partition P", "PARTITION", 10, [](In, Of row) { return row.partition(); }},
     {"Priority PriorityLong Q p", "PRIORITY", 10,
      [](In, Of row) { return std::to_string(row.run->priority()); }},
     {"State JobState T", "STATE", 10, state_field},
     {"StateCompact t", "ST", 2, [](In, Of row) { return std::string(short_state(row.state)); }},
     {"ExitCode DerivedExitCode exit_code DerivedEC", "EXIT_CODE", 8, exit_field},
     {"Reason r", "REASON", 22, reason_field},
+    {"Dependency E", "DEPENDENCY", 20, dependency_field},
     {"ReasonList R", "NODELIST(REASON)", 22, nodes_or_reason_field},
-    {"NodeList Nodes N", "NODELIST", 15, nodes_field},
+    {"NodeList Nodes N", "NODELIST", 15, if_timed<nodes_field>},
     {"BatchHost B", "EXEC_HOST", 15, [](In, Of row) { return row.nodes.empty() ? "n/a" : row.nodes[0]; }},
     {"NNodes NumNodes AllocNodes D", "NODES", 8, [](In, Of row) { return std::to_string(node_count(row)); }},
     {"AllocCPUS NCPUS NumCPUs ReqCPUS C", "CPUS", 10,
@@ -202,20 +262,20 @@ constexpr auto kJobFields = std::to_array<JobField>({
     {"AllocTRES ReqTRES TRES tres-alloc", "TRES_ALLOC", 10, resources_field},
     {"Submit SubmitTime V", "SUBMIT_TIME", 19,
      [](In in, Of row) { return time_text(in, row.run->submit_time()); }},
-    {"Start StartTime S", "START_TIME", 19,
-     [](In in, Of row) { return time_text(in, row.result.start_time()); }},
-    {"End EndTime e", "END_TIME", 19, end_field},
-    {"Elapsed TimeUsed RunTime M", "TIME", 10, elapsed_field},
-    {"ElapsedRaw", "ELAPSED", 10, [](In in, Of row) { return std::to_string(elapsed(in, row) / kSecond); }},
+    {"Start StartTime S", "START_TIME", 19, if_timed<start_field>},
+    {"End EndTime e", "END_TIME", 19, if_timed<end_field>},
+    {"Elapsed TimeUsed RunTime M", "TIME", 10, if_timed<elapsed_field>},
+    {"ElapsedRaw", "ELAPSED", 10,
+     if_timed<[](In in, Of row) { return std::to_string(elapsed(in, row) / kSecond); }>},
     {"Timelimit l", "TIME_LIMIT", 10, [](In in, Of row) { return limit_text(in, row, 0); }},
     {"TimelimitRaw", "TIME_LIMIT", 12, limit_minutes_field},
     {"TimeLeft L", "TIME_LEFT", 10, [](In in, Of row) { return limit_text(in, row, elapsed(in, row)); }},
     {"CPUTime", "CPU_TIME", 10,
-     [](In in, Of row) { return slurm_duration(elapsed(in, row) * cpu_count(row), false); }},
+     if_timed<[](In in, Of row) { return slurm_duration(elapsed(in, row) * cpu_count(row), false); }>},
     {"CPUTimeRAW", "CPU_TIME", 10,
-     [](In in, Of row) { return std::to_string(elapsed(in, row) / kSecond * cpu_count(row)); }},
+     if_timed<[](In in, Of row) { return std::to_string(elapsed(in, row) / kSecond * cpu_count(row)); }>},
     {"TotalCPU", "TOTAL_CPU", 10,
-     [](In, Of row) { return slurm_duration(row.result.usage().cpu_time(), false); }},
+     if_timed<[](In, Of row) { return slurm_duration(row.result.usage().cpu_time(), false); }>},
     {"MaxRSS", "MAX_RSS", 10, peak_memory_field},
     {"Restarts RestartCnt", "RESTART_COUNT", 8, restarts_field},
     {"Comment k", "COMMENT", 14, [](In in, Of row) { return meta_text(in, row, "comment"); }},
@@ -252,6 +312,18 @@ Result<JobField> find_job_field(const std::string& name) {
         }
     return make_error(Code::InvalidArgument, "the field {:?} is unknown: expected one of Slurm's, such as {}",
                       name, name.size() == 1 ? "%i, %j or %T" : "JobID, JobName or State");
+}
+
+const model::QueuedJob& FieldReader::queued(const JobRow& row, Entries wanted) {
+    if (queue_entries_ != Entries::All && std::exchange(queue_entries_, wanted) != wanted) {
+        cluster::QueueStatus status;
+        if (auto client = connect_to("*"))
+            static_cast<void>(client->get_message(
+                "/v1/queue", status, {{"omit_reason", wanted == Entries::All ? "" : "capacity"}}));
+        for (const auto& job : status.jobs()) queue_[{job.namespace_(), job.job_id()}] = job;
+    }
+    const auto found = queue_.find({row.run->namespace_(), row.run->job_id()});
+    return found == queue_.end() ? model::QueuedJob::default_instance() : found->second;
 }
 
 const model::Job& FieldReader::job(const JobRow& row) {

@@ -2,6 +2,7 @@
 // The fields that squeue, sacct and scontrol can print about a job.
 #pragma once
 #include "cli/slurm/job_rows.h"
+#include "proto/model/queue.pb.h"
 
 namespace drover::cli::slurm {
 
@@ -24,6 +25,10 @@ class FieldReader {
     explicit FieldReader(FieldStyle of) : style(of) {}
     // The job is read on demand. It is empty if it has been garbage-collected.
     const model::Job& job(const JobRow& row);
+    // Returns the run's entry in the batch queue, which is read on demand, or an empty one. `Unusual` is
+    // cheaper, and lacks the jobs that only wait for capacity.
+    enum class Entries : uint8_t { Unusual, All };
+    const model::QueuedJob& queued(const JobRow& row, Entries wanted);
 
     const FieldStyle style;
     const int64_t now = unix_now();
@@ -31,6 +36,8 @@ class FieldReader {
  private:
     const model::Run* loaded_ = nullptr;
     model::Job job_;
+    std::optional<Entries> queue_entries_;
+    std::map<std::pair<std::string, std::string>, model::QueuedJob> queue_;  // by namespace and ID
 };
 
 }  // namespace drover::cli::slurm

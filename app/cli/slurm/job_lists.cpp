@@ -2,8 +2,6 @@
 // squeue and sacct.
 #include <re2/re2.h>
 
-#include <ctime>
-
 #include "base/strings.h"
 #include "cli/slurm/columns.h"
 #include "cli/slurm/field_names.h"
@@ -24,33 +22,20 @@ Status check_listing(const Call& call) {
 }
 
 Result<std::vector<Column>> queue_columns(const Options& options) {
-    if (!options.has("Format"))
-        return parse_columns(options.text("format", options.has("long")
-                                                        ? "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
-                                                        : "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"));
-    return parse_named_columns(options.text("Format"));
+    constexpr const char* kAllLetters =
+        "%a|%b|%c|%d|%e|%f|%g|%h|%i|%j|%k|%l|%m|%n|%o|%p|%q|%r|%s|%t|%u|%v|%w|%x|%y|%z|%A|%B|%C|%D|%E|%F|%G|%"
+        "H|%I|"
+        "%J|%K|%L|%M|%N|%O|%P|%Q|%R|%S|%T|%U|%V|%W|%X|%Y|%Z";
+    if (options.has("Format")) return parse_named_columns(options.text("Format"));
+    std::string usual = "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R";
+    if (options.has("long")) usual = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R";
+    if (options.has("start")) usual = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R";
+    return parse_columns(options.text("format") == "%all" ? kAllLetters : options.text("format", usual));
 }
 
 // Returns Unix seconds.
 Result<int64_t> time_bound(const Options& options, const std::string& name, const std::string& absent) {
-    static const std::map<std::string, int64_t> kUnits = {{"", 1},        {"second", 1},   {"minute", 60},
-                                                          {"hour", 3600}, {"day", 86'400}, {"week", 604'800}};
-    const auto text = options.text(name, absent);
-    const std::time_t now = unix_now() / kSecond;
-    std::string unit;
-    if (text == "now") return now;
-    if (int count = 0;
-        RE2::FullMatch(text, R"(now([+-]\d+)([a-z]*?)s?)", &count, &unit) && kUnits.contains(unit))
-        return now + count * kUnits.at(unit);
-    for (const char* format :
-         {"%Y-%m-%dT%T", "%Y-%m-%dT%R", "%Y-%m-%d", "%m/%d/%y", "%m/%d", "%T", "%R", "today", "midnight"}) {
-        std::tm time{};
-        ::localtime_r(&now, &time);
-        time.tm_hour = time.tm_min = time.tm_sec = 0;
-        time.tm_isdst = -1;
-        if (const char* end = ::strptime(text.c_str(), format, &time); end != nullptr && *end == '\0')
-            return std::mktime(&time);
-    }
+    if (const auto time = parse_slurm_date(options.text(name, absent), Tense::Past)) return *time;
     return options.invalid(name, "a time such as 2027-01-31T08:00, today or now-2days");
 }
 
@@ -128,6 +113,8 @@ Result<int> squeue(Call& call) {
         if (known.empty()) return unknown_job();
     }
     if (!options.has("states")) std::erase_if(rows, std::mem_fn(&JobRow::ended));
+    if (options.has("start") && !options.has("states"))
+        std::erase_if(rows, [](const JobRow& row) { return row.state != "PENDING"; });
     std::ranges::stable_partition(rows, [](const JobRow& row) { return row.state == "PENDING"; });
     if (!options.has("array")) merge_pending(rows);
     std::vector<std::string> lines;
@@ -156,6 +143,7 @@ Result<int> sacct(Call& call) {
         items = split(options.has("brief") ? "JobID,State,ExitCode"
                                            : "JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode",
                       ',');
+    if (to_upper(items[0]) == "ALL") items = split(kAccountingFieldNames, ' ');
     for (const auto& item : items) DROVER_CHECK(table.add_column(item));
     DROVER_TRY(const int64_t since,
                time_bound(options, "starttime", options.has("jobs") ? "1971-01-01" : "today"));

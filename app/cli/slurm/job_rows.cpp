@@ -54,9 +54,12 @@ void describe_row(JobRow& row) {
     const auto* known = std::ranges::find(kStates, status, &StateName::status);
     row.state = known == kStates.end() ? "FAILED" : known->name;
     if (result.usage().memory_kills() > 0 && status == model::kRunFailed) row.state = "OUT_OF_MEMORY";
-    if (row.ended() && result.finish_time() == 0) result.set_finish_time(row.run->finish_time());
-    if (row.ended() && result.start_time() == 0 && result.attempts() > 0)
-        result.set_start_time(row.run->start_time());
+    if (status.empty()) row.state = "";
+    if (row.state == "RUNNING" && result.starting()) row.state = "PENDING";
+    if (result.task_start_time() != 0) result.set_start_time(result.task_start_time());
+    const bool ended_with_run =
+        result.attempts() == 0 && status == row.run->status() && status != model::kRunSucceeded;
+    if (ended_with_run && result.finish_time() == 0) result.set_finish_time(row.run->finish_time());
     if (!row.ended()) result.clear_finish_time();
     if (row.state != "PENDING") return;
     result.clear_start_time();  // of an attempt before a requeue
@@ -64,9 +67,8 @@ void describe_row(JobRow& row) {
 }
 
 void add_allocation(JobRow& row, const model::RunIndex& index) {
-    if (index.alloc_id().empty()) return;
-    row.nodes.push_back(index.node_name());
-    row.alloc_ids.push_back(index.alloc_id());
+    if (!index.node_name().empty()) row.nodes.push_back(index.node_name());
+    if (!index.alloc_id().empty()) row.alloc_ids.push_back(index.alloc_id());
 }
 
 JobRow whole_row(const std::shared_ptr<const model::Run>& run) {
@@ -76,12 +78,25 @@ JobRow whole_row(const std::shared_ptr<const model::Run>& run) {
     result.set_status(run->status());
     result.set_exit_code(run->exit_code());
     result.set_start_time(run->start_time());
+    result.set_finish_time(run->finish_time());
+    if (!run->indexes().empty() && (run->gang() || run->indexes_size() == 1)) {  // rank 0 has the command
+        result.set_starting(run->indexes(0).starting());
+        result.set_task_start_time(run->indexes(0).task_start_time());
+    }
     if (run->has_usage()) *result.mutable_usage() = run->usage();
     for (const auto& index : run->indexes()) {
         add_allocation(row, index);
         result.set_attempts(std::max(result.attempts(), index.attempts()));
     }
     return row;
+}
+
+bool omits_unsuccessful_indexes(const model::Run& run) {
+    int64_t unlisted = 0;
+    for (const auto& [status, count] : run.counts()) unlisted += status == model::kRunSucceeded ? 0 : count;
+    for (const auto& range : run.indexes())
+        unlisted -= range.status() == model::kRunSucceeded ? 0 : range.last() - range.first() + 1;
+    return unlisted > 0;
 }
 
 struct JobIds {
@@ -157,13 +172,14 @@ std::vector<JobRow> rows_of(model::Run listed) {
         for (const auto& [status, count] : run->counts())
             rows.resize(rows.size() + static_cast<size_t>(count));
         const auto values = parse_number_list(run->array_values()).value_or(std::vector<int64_t>());
+        const bool lacks_failures = omits_unsuccessful_indexes(*run);
         auto range = ranges.begin();
         for (int64_t index = 0; auto& row : rows) {
             while (range != ranges.end() && range->last() < index) ++range;
             row.run = run;
             // A large record omits successful indexes, and then the last of the others.
-            const bool is_cut = range == ranges.end() && ranges.size() == 256;
-            row.result.set_status(is_cut ? run->status() : std::string(model::kRunSucceeded));
+            const bool is_cut = lacks_failures && range == ranges.end();
+            row.result.set_status(is_cut ? "" : std::string(model::kRunSucceeded));
             if (range != ranges.end() && range->first() <= index) row.result = *range;
             add_allocation(row, row.result);
             row.values = {index < std::ssize(values) ? values[static_cast<size_t>(index)] : index};
@@ -220,7 +236,7 @@ Result<std::vector<JobRow>> select_jobs(const Options& options, const std::vecto
     };
     DROVER_TRY(auto rows, find_jobs(ids, std::move(query)));
     std::erase_if(rows, [&](const JobRow& row) {
-        return lacks(states, row.state) || lacks(pools, row.run->node_pool()) ||
+        return lacks(states, row.state) || lacks(pools, row.partition()) ||
                lacks(accounts, row.run->namespace_()) ||
                (!nodes.empty() && std::ranges::find_first_of(nodes, row.nodes) == nodes.end());
     });
@@ -244,7 +260,7 @@ void merge_pending(std::vector<JobRow>& rows) {
 }
 
 std::string_view short_state(std::string_view state) {
-    return std::ranges::find(kStates, state, &StateName::name)->code;
+    return state.empty() ? state : std::ranges::find(kStates, state, &StateName::name)->code;
 }
 
 Error unknown_job() {

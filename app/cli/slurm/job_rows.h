@@ -12,7 +12,7 @@ inline constexpr int64_t kQueueMemorySeconds = 3600;  // for how long `squeue --
 struct JobRow {
     std::shared_ptr<const model::Run> run;
     std::vector<int64_t> indexes, values;  // of an array; several after merge_pending()
-    std::string_view state;                // such as "PENDING"
+    std::string_view state;                // such as "PENDING"; empty if a large record lacks it
     model::RunIndex result;
     std::vector<std::string> nodes, alloc_ids;
     bool named_whole = false;  // its whole run was asked for
@@ -22,6 +22,9 @@ struct JobRow {
     }
     std::string array_text() const;  // "3" or "3-9%2"
     std::string id() const;          // "12", "12_3" or "12_[3-9%2]"
+    const std::string& partition() const {
+        return run->partition().empty() ? run->node_pool() : run->partition();
+    }
     bool ended() const { return state != "PENDING" && state != "RUNNING"; }
 };
 

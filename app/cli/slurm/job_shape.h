@@ -20,13 +20,13 @@ struct Counts {
 Result<Counts> read_counts(const Options& options);
 
 struct NodeSize {
-    int64_t cpus = 0, gpus = 0, memory_mb = 0;
+    int64_t cpus = 0, gpus = 0;
     bool holds(const NodeSize& other) const { return cpus >= other.cpus && gpus >= other.gpus; }
 };
 
 struct JobShape {
     std::vector<int64_t> tasks;  // of each node
-    NodeSize node;               // without memory
+    NodeSize node;
 };
 // Without a count of nodes, takes the fewest of `available` that suffice, or else one.
 Result<JobShape> shape_job(const Counts& counts, std::span<const NodeSize> available);

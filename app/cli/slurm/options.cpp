@@ -136,7 +136,7 @@ Status Options::parse_short(const std::string& word, std::span<const std::string
 }
 
 Result<std::vector<std::string>> Options::parse(std::span<const std::string> words) {
-    const bool takes_command = command_ == "sbatch" || command_ == "srun";
+    const bool takes_command = command_ == "sbatch" || command_ == "srun" || command_ == "salloc";
     std::vector<std::string> arguments;
     while (!words.empty() && (!takes_command || arguments.empty())) {
         const auto& word = std::exchange(words, words.subspan(1)).front();
@@ -204,8 +204,12 @@ Result<std::vector<std::string>> Options::review(bool is_step) const {
         if (row.handling == Handling::AtSubmission && is_step)
             warnings.push_back(fmt::format("--{} is ignored inside a job.", name));
     }
-    if (text("mpi", "none") != "none")
-        return invalid("mpi", "none: there is no PMI, so start MPI programs with mpirun");
+    if (text("mpi", "none") != "none" && !text("mpi").starts_with("pmi"))
+        return invalid("mpi", "none or pmi2");
+    if (is_step && has("container-image"))
+        return Error(
+            Code::InvalidArgument,
+            "--container-image applies only to a whole job: move it to an #SBATCH line, and drop srun");
     if (text("clusters", "all") != "all" && text("clusters") != "drover")
         return invalid("clusters", "all or drover");
     if (text("open-mode", "append") != "append" && text("open-mode") != "truncate")

@@ -89,6 +89,7 @@ Result<int> sbatch(Call& call) {
     DROVER_TRY(auto job, prepare_job(call, name));
     if (options.text("kill-on-invalid-dep", "yes") != "yes")
         call.warn("a job whose dependency cannot be met is always cancelled.");
+    warn_of_containers(call, job, script);
     auto& spec = job.spec;
     spec.script = {kScriptName, std::move(script)};
     spec.command = {kScriptName};

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// sinfo, sacctmgr and part of scontrol: node pools as partitions, and namespaces as accounts.
+// sinfo, sacctmgr and part of scontrol: partitions and node pools, and namespaces as accounts.
 #include <set>
 
 #include "base/strings.h"
@@ -8,7 +8,9 @@
 #include "cli/slurm/commands.h"
 #include "cli/submit/run_submission.h"
 #include "model/device_model.h"
+#include "model/devices.h"
 #include "model/node_conditions.h"
+#include "model/partitions.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli::slurm {
@@ -40,10 +42,12 @@ constexpr auto kNodeFields = std::to_array<NodeField>({
     {"A", "NodeAI", "NODES(A/I)"},
     {"F", "NodeAIOT", "NODES(A/I/O/T)"},
     {"T", "StateComplete", "STATECOMPLETE"},
+    {"C", "CPUsState", "CPUS(A/I/O/T)"},
+    {"AllocMem", "AllocMem", "ALLOCMEM"},
+    {"GresUsed", "GresUsed", "GRES_USED"},
     // These have no values.
     {"b", "features_act", "ACTIVE_FEATURES"},
     {"B", "MaxCPUsPerNode", "MAX_CPUS_PER_NODE"},
-    {"C", "CPUsState", "CPUS(A/I/O/T)"},
     {"d", "Disk", "TMP_DISK"},
     {"e", "FreeMem", "FREE_MEM"},
     {"g", "Groups", "GROUPS"},
@@ -66,12 +70,19 @@ constexpr auto kNodeFields = std::to_array<NodeField>({
     {"Y", "Cores", "CORES"},
     {"Z", "Threads", "THREADS"},
     {"z", "SocketCoreThread", "S:C:T"},
-    {"", "AllocMem", "ALLOCMEM"},
     {"", "Comment", "COMMENT"},
     {"", "Extra", "EXTRA"},
-    {"", "GresUsed", "GRES_USED"},
     {"", "Port", "PORT"},
 });
+
+Result<std::vector<Column>> all_node_columns(bool by_name) {
+    std::vector<Column> columns;
+    for (const auto& field : kNodeFields)
+        if (field.letter.size() == 1)
+            columns.push_back({std::string(by_name ? field.name : field.letter), 0, false, "|"});
+    columns.back().suffix.clear();
+    return columns;
+}
 
 // Replaces the columns' names by letters, and returns the line of their headings.
 Result<std::string> resolve_node_columns(std::vector<Column>& columns, bool by_name, bool cuts) {
@@ -90,11 +101,9 @@ Result<std::string> resolve_node_columns(std::vector<Column>& columns, bool by_n
     return headings;
 }
 
-// Returns the short and the long name. Only allocations that the token can read count.
-std::pair<std::string, std::string> node_state(const model::NodeListStub& node,
-                                               const std::map<std::string, int64_t>& used_cores) {
-    const auto used = used_cores.find(node.id());
-    const bool busy = used != used_cores.end();
+// Returns the short and the long name.
+std::pair<std::string, std::string> node_state(const model::NodeListStub& node) {
+    const bool busy = node.allocated().allocations() > 0;
     if (node.status() != "ready") return {"down*", "down*"};
     const auto closes_node = [](const model::NodeCondition& condition) {
         return condition.rule().withheld == model::Withheld::Everything;
@@ -102,8 +111,10 @@ std::pair<std::string, std::string> node_state(const model::NodeListStub& node,
     if (node.scheduling_eligibility() != "eligible" ||
         std::ranges::any_of(model::conditions_of(node), closes_node))
         return {busy ? "drng" : "drain", busy ? "draining" : "drained"};
+    if (!node.has_allocated()) return {"unk", "unknown"};  // from servers before 0.5.0
     if (!busy) return {"idle", "idle"};
-    if (used->second < node.node_resources().cpu().reservable_cpu_cores_size()) return {"mix", "mixed"};
+    if (node.allocated().cores() < node.node_resources().cpu().reservable_cpu_cores_size())
+        return {"mix", "mixed"};
     return {"alloc", "allocated"};
 }
 
@@ -122,77 +133,114 @@ std::string node_reason(const model::NodeListStub& node) {
     return reasons.empty() ? kNoReason : join(reasons, ",");
 }
 
-Result<std::map<std::string, int64_t>> read_used_cores(api::Client& client) {
-    DROVER_TRY(const auto allocs,
-               get_list<model::AllocationListStub>(
-                   client, "/v1/allocations",
-                   {{"resources", "true"},
-                    {"task_states", "false"},
-                    {"filter", R"(ClientStatus == "running" or ClientStatus == "pending")"}}));
-    std::map<std::string, int64_t> used;
-    for (const auto& alloc : allocs)
-        for (const auto& [name, task] : alloc.allocated_resources().tasks())
-            used[alloc.node_id()] += task.cpu().reserved_cores_size();
-    return used;
+enum class Counted : uint8_t { Healthy, Used };
+
+int64_t count_devices(const model::NodeListStub& node, const model::NodeDeviceResource& group,
+                      Counted counted) {
+    if (counted == Counted::Healthy)
+        return std::ranges::count_if(group.instances(), &model::NodeDevice::healthy);
+    const auto used = node.allocated().devices().find(model::group_name(group));
+    return used == node.allocated().devices().end() ? 0 : used->second;
 }
 
-// Counts the healthy devices. The type is the first word of the model that has a digit, which --gres accepts.
-std::string gres_text(const model::NodeListStub& node) {
+// The type is the first word of the model that has a digit, which --gres accepts.
+std::string gres_text(const model::NodeListStub& node, Counted counted) {
     std::vector<std::string> parts;
     for (const auto& group : node.node_resources().devices()) {
         const auto words = split(replace_all(to_lower(group.name()), "-", " "), ' ');
         const auto type = std::ranges::find_if(
             words, [](const auto& word) { return word.find_first_of("0123456789") != std::string::npos; });
         if (model::is_accelerator(group) && !model::parent_group(node.node_resources(), group))
-            parts.push_back(
-                fmt::format("{}:{}{}", group.type(), type == words.end() ? "" : *type + ":",
-                            std::ranges::count_if(group.instances(), &model::NodeDevice::healthy)));
+            parts.push_back(fmt::format("{}:{}{}", group.type(), type == words.end() ? "" : *type + ":",
+                                        count_devices(node, group, counted)));
     }
     return parts.empty() ? "(null)" : join(parts, ",");
 }
 
-NodeFields node_fields(const model::NodeListStub& node, const model::Namespace& ns) {
-    const auto &pool = node.node_pool(), &usual = ns.node_pool_configuration().default_();
-    const auto limit = [](int64_t ns_max) { return ns_max == 0 ? "infinite" : slurm_duration(ns_max, true); };
-    return {{"P", pool == (usual.empty() ? "default" : usual) ? pool + "*" : pool},
-            {"R", pool},
-            {"a", "up"},
-            {"l", limit(ns.runs().max_time_limit())},
-            {"L", limit(effective_time_limit({}, ns))},
-            {"n", node.name()},
-            {"o", node.address()},
-            {"c", std::to_string(node.node_resources().cpu().reservable_cpu_cores_size())},
-            {"m", std::to_string(node.node_resources().memory().memory_mb())},
-            {"G", gres_text(node)},
-            {"E", node_reason(node)},
-            {"f", "(null)"}};
+std::string tres_text(const model::NodeListStub& node, int64_t cpus, int64_t memory_mb, Counted counted) {
+    int64_t gpus = 0;
+    for (const auto& group : node.node_resources().devices())
+        if (group.type() == model::kGpuType && !model::parent_group(node.node_resources(), group))
+            gpus += count_devices(node, group, counted);
+    return fmt::format("cpu={},mem={}M{}", cpus, memory_mb,
+                       gpus > 0 ? fmt::format(",gres/gpu={}", gpus) : "");
 }
 
+NodeFields node_fields(const model::NodeListStub& node) {
+    const int64_t cpus = node.node_resources().cpu().reservable_cpu_cores_size();
+    const int64_t memory_mb = node.node_resources().memory().memory_mb();
+    const auto& used = node.allocated();
+    const auto [state, long_state] = node_state(node);
+    return {{"a", "up"},
+            {"t", state},
+            {"T", long_state},
+            {"n", node.name()},
+            {"o", node.address()},
+            {"c", std::to_string(cpus)},
+            {"m", std::to_string(memory_mb)},
+            {"G", gres_text(node, Counted::Healthy)},
+            {"E", node_reason(node)},
+            {"f", "(null)"},
+            {"CPUAlloc", std::to_string(used.cores())},
+            {"AllocMem", std::to_string(used.memory_mb())},
+            {"GresUsed", gres_text(node, Counted::Used)},
+            {"CfgTRES", tres_text(node, cpus, memory_mb, Counted::Healthy)},
+            {"AllocTRES",
+             used.allocations() == 0 ? "" : tres_text(node, used.cores(), used.memory_mb(), Counted::Used)}};
+}
+
+// A pool is a partition too, unless a partition has its name.
+std::vector<std::string> partitions_of(const model::NodeListStub& node, const model::Namespace& ns) {
+    std::vector<std::string> names;
+    for (const auto& one : ns.runs().partitions()) {
+        const auto pool = model::pool_of(ns, &one);
+        if ((pool == "all" || pool == node.node_pool()) &&
+            (one.node_class().empty() || one.node_class() == node.node_class()) &&
+            (one.nodes().empty() || std::ranges::contains(one.nodes(), node.name())))
+            names.push_back(one.name());
+    }
+    if (model::find_partition(ns, node.node_pool()) == nullptr) names.push_back(node.node_pool());
+    return names;
+}
+
+NodeFields partition_fields(const std::string& name, const model::Namespace& ns) {
+    const auto limit = [](int64_t ns_max) { return ns_max == 0 ? "infinite" : slurm_duration(ns_max, true); };
+    const auto limits = model::run_limits_in(ns, name);
+    const auto& usual = ns.runs().default_partition();
+    return {{"P", name == (usual.empty() ? model::pool_of(ns, nullptr) : usual) ? name + "*" : name},
+            {"R", name},
+            {"l", limit(limits.max_time_limit())},
+            {"L", limit(limits.default_time_limit())}};
+}
+
+// Returns one entry for each node in each of its partitions.
 Result<std::vector<NodeFields>> read_nodes(const Options& options, bool with_features) {
     DROVER_TRY(auto own, connect_to(""));
     const auto ns = read_run_namespace(own).value_or(model::Namespace());
     DROVER_TRY(auto client, connect_to("*"));
-    DROVER_TRY(auto nodes, get_list<model::NodeListStub>(client, "/v1/nodes", {{"resources", "true"}}));
-    DROVER_TRY(const auto used, read_used_cores(client));
+    DROVER_TRY(auto nodes, get_list<model::NodeListStub>(client, "/v1/nodes",
+                                                         {{"resources", "true"}, {"allocated", "true"}}));
     DROVER_TRY(const auto names, expand_host_list(options.text("nodes")));
     std::ranges::sort(nodes, {}, [](const auto& node) { return std::tie(node.node_pool(), node.name()); });
-    const auto pools = options.list("partition"), states = options.list("states");
+    const auto wanted = options.list("partition"), states = options.list("states");
     std::vector<NodeFields> out;
     for (const auto& node : nodes) {
-        auto fields = node_fields(node, ns);
-        std::tie(fields["t"], fields["T"]) = node_state(node, used);
+        auto fields = node_fields(node);
         const auto has_state = [&](const std::string& state) {
             return fields["T"].starts_with(to_lower(state)) || fields["t"] == to_lower(state);
         };
         if ((!names.empty() && std::ranges::count(names, node.name()) == 0) ||
-            (!pools.empty() && std::ranges::count(pools, node.node_pool()) == 0) ||
             (!states.empty() && std::ranges::none_of(states, has_state)))
             continue;
         if (options.has("list-reasons") && fields["E"] == kNoReason) continue;
         model::Node whole;
         if (with_features) DROVER_CHECK(client.get_message("/v1/node/" + node.id(), whole));
         if (whole.meta().contains("features")) fields["f"] = whole.meta().at("features");
-        out.push_back(std::move(fields));
+        const auto partitions = partitions_of(node, ns);
+        fields["Partitions"] = join(partitions, ",");
+        for (const auto& name : partitions)
+            if (wanted.empty() || std::ranges::contains(wanted, name))
+                out.emplace_back(partition_fields(name, ns)).insert(fields.begin(), fields.end());
     }
     return out;
 }
@@ -201,17 +249,25 @@ Result<std::vector<NodeFields>> read_nodes(const Options& options, bool with_fea
 NodeFields summary_of(const std::vector<NodeFields>& group) {
     std::vector<std::string> names;
     size_t busy = 0, idle = 0;
+    int64_t cpus = 0, used_cpus = 0, idle_cpus = 0;
     for (const auto& node : group) {
         const auto& state = node.at("t");
+        if (!names.empty() && names.back() == node.at("n")) continue;  // in another partition
         names.push_back(node.at("n"));
+        const int64_t all = parse_int(node.at("c")).value_or(0),
+                      used = parse_int(node.at("CPUAlloc")).value_or(0);
+        cpus += all;
+        used_cpus += used;
+        idle_cpus += state == "idle" || state == "mix" ? all - used : 0;
         busy += state == "alloc" || state == "mix" || state == "drng" ? 1 : 0;
         idle += state == "idle" ? 1 : 0;
     }
     auto fields = group.front();
     fields["N"] = join(names, ",");
-    fields["D"] = std::to_string(group.size());
+    fields["D"] = std::to_string(names.size());
+    fields["C"] = fmt::format("{}/{}/{}/{}", used_cpus, idle_cpus, cpus - used_cpus - idle_cpus, cpus);
     fields["A"] = fmt::format("{}/{}", busy, idle);
-    fields["F"] = fmt::format("{}/{}/{}/{}", busy, idle, group.size() - busy - idle, group.size());
+    fields["F"] = fmt::format("{}/{}/{}/{}", busy, idle, names.size() - busy - idle, names.size());
     return fields;
 }
 
@@ -219,7 +275,8 @@ NodeFields summary_of(const std::vector<NodeFields>& group) {
 std::string control_state(const std::string& state) {
     static const NodeFields kControlStates = {{"idle", "IDLE"},        {"mix", "MIXED"},
                                               {"alloc", "ALLOCATED"},  {"drain", "IDLE+DRAIN"},
-                                              {"drng", "MIXED+DRAIN"}, {"down*", "DOWN+NOT_RESPONDING"}};
+                                              {"drng", "MIXED+DRAIN"}, {"down*", "DOWN+NOT_RESPONDING"},
+                                              {"unk", "UNKNOWN"}};
     return kControlStates.at(state);
 }
 
@@ -239,8 +296,11 @@ Result<int> sinfo(Call& call) {
     if (options.has("summarize")) usual = "%9P %.5a %.10l %.16F %N";
     if (options.has("list-reasons")) usual = "%20E %N";
     const bool by_name = options.has("Format"), cuts = by_name || options.has("format");
-    DROVER_TRY(auto columns, by_name ? parse_named_columns(options.text("Format"))
-                                     : parse_columns(options.text("format", usual)));
+    const bool wants_all =
+        by_name ? to_lower(options.text("Format")) == "all" : options.text("format") == "%all";
+    DROVER_TRY(auto columns, wants_all ? all_node_columns(by_name)
+                             : by_name ? parse_named_columns(options.text("Format"))
+                                       : parse_columns(options.text("format", usual)));
     DROVER_TRY(const auto headings, resolve_node_columns(columns, by_name, cuts));
     const auto line = [&](NodeFields fields) {
         std::string text;
@@ -251,9 +311,15 @@ Result<int> sinfo(Call& call) {
     // Nodes whose lines are equal share one.
     std::map<std::string, std::vector<NodeFields>> groups;
     for (const auto& fields : nodes)
-        groups[options.has("Node") ? fields.at("n") : line(fields)].push_back(fields);
+        groups[options.has("Node") ? fields.at("n") + " " + fields.at("R") : line(fields)].push_back(fields);
+    std::vector<NodeFields> lines;
+    lines.reserve(groups.size());
+    for (const auto& [key, group] : groups) lines.push_back(summary_of(group));
+    if (!options.has("Node"))
+        std::ranges::stable_partition(lines,
+                                      [](const NodeFields& one) { return one.at("P").ends_with('*'); });
     if (!options.has("noheader")) call.io.data_line(headings);
-    for (const auto& [key, group] : groups) call.io.data_line(line(summary_of(group)));
+    for (const auto& fields : lines) call.io.data_line(line(fields));
     return kExitOk;
 }
 
@@ -263,16 +329,21 @@ Status show_nodes(const Call& call, const std::vector<std::string>& names) {
     for (const auto& name : wanted)
         if (std::ranges::none_of(nodes, [&](const NodeFields& node) { return node.at("n") == name; }))
             return make_error(Code::NotFound, "Node {} not found", name);
-    for (auto& node : nodes) {
-        if (!wanted.empty() && std::ranges::count(wanted, node["n"]) == 0) continue;
-        std::vector<std::string> lines = {"NodeName=" + node["n"],
-                                          "CPUTot=" + node["c"],
-                                          "AvailableFeatures=" + node["f"],
-                                          "Gres=" + node["G"],
-                                          fmt::format("NodeAddr={} NodeHostName={}", node["o"], node["n"]),
-                                          "RealMemory=" + node["m"],
-                                          "State=" + control_state(node["t"]),
-                                          "Partitions=" + node["R"]};
+    for (std::string last; auto& node : nodes) {
+        if (std::exchange(last, node["n"]) == node["n"] ||
+            (!wanted.empty() && !std::ranges::contains(wanted, node["n"])))
+            continue;
+        std::vector<std::string> lines = {
+            "NodeName=" + node["n"],
+            fmt::format("CPUAlloc={} CPUTot={}", node["CPUAlloc"], node["c"]),
+            "AvailableFeatures=" + node["f"],
+            "Gres=" + node["G"],
+            fmt::format("NodeAddr={} NodeHostName={}", node["o"], node["n"]),
+            fmt::format("RealMemory={} AllocMem={}", node["m"], node["AllocMem"]),
+            "State=" + control_state(node["t"]),
+            "Partitions=" + node["Partitions"],
+            "CfgTRES=" + node["CfgTRES"],
+            "AllocTRES=" + node["AllocTRES"]};
         if (node["E"] != kNoReason) lines.push_back("Reason=" + node["E"]);
         print_record(call, lines);
     }

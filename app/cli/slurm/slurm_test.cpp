@@ -11,7 +11,9 @@
 #include "base/file_pattern.h"
 #include "base/files.h"
 #include "base/number_list.h"
+#include "base/sys/session_link.h"
 #include "cli/slurm/job_fields.h"
+#include "cli/slurm/pmi_server.h"
 #include "cli/slurm/step_channel.h"
 #include "cli/slurm/step_plan.h"
 
@@ -41,7 +43,7 @@ TEST(SlurmOptions, DirectivesEndAtTheFirstCommand) {
 }
 
 TEST(SlurmOptions, EachHasOneRowAndNoneIsDroppedSilently) {
-    for (const std::string command : {"sbatch", "srun", "squeue", "sacct", "scancel", "sinfo"}) {
+    for (const std::string command : {"sbatch", "srun", "salloc", "squeue", "sacct", "scancel", "sinfo"}) {
         std::set<std::string> seen;
         for (const auto& row : option_table()) {
             if (!row_applies(row, command)) continue;
@@ -49,8 +51,8 @@ TEST(SlurmOptions, EachHasOneRowAndNoneIsDroppedSilently) {
                 EXPECT_TRUE(seen.insert(spelling).second) << command << " " << spelling;
                 if (row.handling == Handling::Applied) continue;
                 const auto warnings = parsed(command, spelling + " 1").review(true);
-                EXPECT_TRUE(row.handling == Handling::Refused ? !warnings : warnings.value().size() == 1)
-                    << spelling;
+                const bool is_refused = row.handling == Handling::Refused || spelling == "--container-image";
+                EXPECT_TRUE(is_refused ? !warnings : warnings.value().size() == 1) << spelling;
             }
         }
     }
@@ -80,7 +82,7 @@ TEST(SlurmOptions, ListsAndPatterns) {
 
 TEST(SlurmShape, AJobGetsAtLeastWhatItAsksFor) {
     std::mt19937 random(2);
-    const std::vector<NodeSize> nodes(4, {16, 4, 1000});
+    const std::vector<NodeSize> nodes(4, {16, 4});
     for (int round = 0; round < 500; ++round) {
         std::string line = "-Q";
         for (const char* option : {"-N", "-n", "-c", "-G", "--ntasks-per-node=", "--gres=gpu:a100:",
@@ -192,6 +194,88 @@ TEST(SlurmReference, ThePageHasTheCurrentTables) {
         EXPECT_TRUE(write_file(path, wanted, 0644));
     else
         EXPECT_EQ(page, wanted) << "regenerate: DROVER_GOLDEN_REWRITE=1 ctest --preset release -R cli_submit";
+}
+
+TEST(SlurmSteps, TasksSeeTheGpusOfTheirBinding) {
+    const init::Entries job = {
+        {"SLURM_JOB_NODELIST", "a"}, {"SLURM_CPUS_ON_NODE", "8"}, {"SLURM_GPUS_ON_NODE", "2"}};
+    const auto second_task = [&](const std::string& line) {
+        return gpus_of_task(read_step_request(parsed("srun", line), job, job).value(), {0, 1}, 1);
+    };
+    EXPECT_THAT(second_task("-n2 --gpus-per-task=1"), ElementsAre(1));
+    EXPECT_THAT(second_task("-n2 --gpus-per-task=1 --gpu-bind=none"), ElementsAre(0, 1));
+    EXPECT_THAT(second_task("-n2 --ntasks-per-gpu=1"), ElementsAre(1));
+    EXPECT_THAT(second_task("-n4 --gpu-bind=verbose,single:2"), ElementsAre(0));
+    EXPECT_THAT(second_task("-n2 --gpu-bind=map_gpu:1,0"), ElementsAre(0));
+}
+
+TEST(SlurmPmi, RanksExchangeKeysAndNeverWaitForOneThatHasEnded) {
+    PmiServer pmi({2, 1});
+    const auto ask = [&](uint32_t rank, const std::string& bytes) {
+        std::string text;
+        for (const auto& reply : pmi.receive(rank, bytes).value())
+            text += fmt::format("{} {}", reply.rank, reply.line);
+        return text;
+    };
+    EXPECT_THAT(ask(0, "cmd=get kvsname=step key=PMI_process_mapping\n"),
+                HasSubstr("value=(vector,(0,1,2),(1,1,1))\n"));
+    EXPECT_EQ(ask(2, "cmd=put kvsname=step key=k va"), "");
+    EXPECT_THAT(ask(2, "lue=a=b\ncmd=barrier_in\n"), HasSubstr("2 cmd=put_result rc=0"));
+    EXPECT_EQ(ask(0, "cmd=barrier_in\n"), "");
+    EXPECT_EQ(ask(1, "cmd=barrier_in\n"), "0 cmd=barrier_out\n1 cmd=barrier_out\n2 cmd=barrier_out\n");
+    EXPECT_THAT(ask(1, "cmd=get kvsname=step key=k\n"), HasSubstr("value=a=b\n"));
+    EXPECT_TRUE(pmi.note_exit(1));
+    EXPECT_THAT(pmi.receive(0, "cmd=barrier_in\n").error().message(), HasSubstr("task 1 has ended"));
+}
+
+TEST(SlurmRows, ALargeRecordGivesNoStateRatherThanAFalseOne) {
+    model::Run run;
+    run.set_max_concurrent(4);
+    run.set_status("failed");
+    run.set_start_time(kSecond);
+    run.set_finish_time(kMinute);
+    run.mutable_counts()->insert({{"succeeded", 2}, {"failed", 2}});
+    auto& listed = *run.add_indexes();
+    listed.set_first(1);
+    listed.set_last(1);
+    listed.set_status("failed");
+    listed.set_attempts(1);
+    std::vector<std::string> cells;
+    FieldReader reader(FieldStyle::Accounting);
+    for (const auto& row : rows_of(run))
+        cells.push_back(std::string(row.state) + "|" + find_job_field("Elapsed")->read(reader, row));
+    EXPECT_THAT(cells, ElementsAre("COMPLETED|", "FAILED|", "|", "|"));
+}
+
+TEST(SessionLink, DeliversEachByteOnceWhereverConnectionsBreak) {
+    for (unsigned seed = 0; seed < 200; ++seed) {
+        std::mt19937 random(seed);
+        init::SessionLink sender, receiver;
+        std::string sent, received, forth, back;
+        const auto carry = [&](std::string& wire) {
+            const auto piece = wire.substr(0, random() % 60);
+            wire.erase(0, piece.size());
+            return piece;
+        };
+        for (int step = 0; step < 300 || sender.unconfirmed_bytes() > 0; ++step) {
+            ASSERT_LT(step, 10'000) << "seed " << seed;
+            if (step < 300 && random() % 3 == 0) {
+                sent += std::to_string(step);
+                sender.send(init::SessionFrame::Type::Output, std::to_string(step));
+            }
+            if (step < 300 && random() % 20 == 0) {
+                forth = back = "";
+                sender.reconnect();
+                receiver.reconnect();
+            }
+            for (const auto& frame : receiver.receive(carry(forth += sender.take_bytes()))) {
+                received += frame.data;
+                receiver.confirm(frame);
+            }
+            sender.receive(carry(back += receiver.take_bytes()));
+        }
+        ASSERT_EQ(received, sent) << "seed " << seed;
+    }
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Inside a job, srun starts a step. Outside, it submits a run whose command is such a step.
+// Inside a job, srun starts a step. Outside, it submits a run whose command is such a step. salloc
+// submits one whose command is a shell.
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -7,6 +8,7 @@
 
 #include "cli/alloc/alloc_exec.h"
 #include "cli/framework/own_task.h"
+#include "cli/job/run_ref.h"
 #include "cli/slurm/job_fields.h"
 #include "cli/slurm/job_request.h"
 #include "cli/slurm/job_rows.h"
@@ -19,8 +21,8 @@ namespace {
 
 // Returns the srun command for inside the job, with those of these options that were given.
 std::vector<std::string> inner_command(const Call& call, std::vector<std::string> names) {
-    names.insert(names.end(),
-                 {"label", "unbuffered", "kill-on-bad-exit", "pty", "input", "output", "error", "open-mode"});
+    names.insert(names.end(), {"label", "unbuffered", "kill-on-bad-exit", "pty", "input", "output", "error",
+                               "open-mode", "wait", "mpi"});
     std::vector<std::string> command = {"srun"};
     for (const auto& name : names)
         if (const auto value = call.options.text(name); call.options.has(name))
@@ -44,31 +46,40 @@ Result<int> join_job(Call& call) {
         listed == rows[0].nodes.end() ? 0 : static_cast<size_t>(listed - rows[0].nodes.begin()));
     request.task = kRunTask;
     request.tty = call.options.has("pty");
-    request.command = inner_command(call, {"nodes", "ntasks", "ntasks-per-node", "cpus-per-task", "nodelist",
-                                           "exclude", "relative", "overlap", "overcommit", "gres", "gpus",
-                                           "gpus-per-node", "gpus-per-task", "chdir", "export", "time"});
+    request.command =
+        inner_command(call, {"nodes", "ntasks", "ntasks-per-node", "cpus-per-task", "nodelist", "exclude",
+                             "relative", "overlap", "overcommit", "gres", "gpus", "gpus-per-node",
+                             "gpus-per-task", "ntasks-per-gpu", "gpu-bind", "chdir", "export", "time"});
     request.command.insert(request.command.begin(), {"/bin/sh", "-c", kWithRunEnvironment, "sh"});
     DROVER_TRY(auto client, connect_to(rows[0].run->namespace_()));
     return exec_with_streams(client, request, call.io, request.tty ? std::optional('~') : std::nullopt);
 }
 
-// A terminal or /dev/null does not count, so that the command need not depend on a connection.
+// A terminal or /dev/null does not count, so that the command can outlive this process.
 bool has_piped_input() {
     struct stat input {};
     return ::fstat(STDIN_FILENO, &input) == 0 && !S_ISCHR(input.st_mode);
 }
 
-Result<int> submit_step(Call& call) {
+// With `is_step`, the job's command is a step. An image has no srun for that.
+Result<int> submit_attached(Call& call, const std::string& name, bool is_step) {
     for (const auto& word : call.args) DROVER_CHECK(check_utf8("the argument", word));
-    DROVER_TRY(auto job, prepare_job(call, std::filesystem::path(call.args[0]).filename()));
+    DROVER_TRY(auto job, prepare_job(call, name));
     auto& spec = job.spec;
-    spec.command = inner_command(call, {"relative"});
-    spec.tty = call.options.has("pty");
+    for (const char* option : {"input", "output", "error"})
+        if (!spec.image.empty() && call.options.has(option))
+            return call.options.invalid(option, "none with --container-image: redirect srun's own stream");
+    spec.command = is_step && spec.image.empty() ? inner_command(call, {"relative"}) : call.args;
+    spec.tty = is_step ? call.options.has("pty") : call.io.in_is_terminal && call.io.out_is_terminal;
     spec.session = spec.tty || (!call.options.has("input") && has_piped_input());
+    if (spec.session) DROVER_CHECK(job.offer.require_current_servers("a terminal or piped input"));
     InterruptHandler interrupt(call.io, job.client, spec.id, InterruptHandler::OnTermination::Cancel);
     const auto registered = register_run(call.io, job.client, spec, job.ns);
     interrupt.set_registered(registered.has_value());
     if (!registered) return registered.error();
+    if (const auto run = is_step ? Result<model::Run>(model::Run()) : get_run(job.client, spec.id, true);
+        run && run->number() != 0 && !call.options.has("quiet"))
+        call.io.warn_line(fmt::format("salloc: Pending job allocation {}", run->number()));
     return stay_attached(call.io, job.client, spec, interrupt);
 }
 
@@ -81,7 +92,19 @@ Result<int> srun(Call& call) {
     if (job.contains("SLURM_JOB_ID") &&
         call.options.text("jobid", job["SLURM_JOB_ID"]) == job["SLURM_JOB_ID"])
         return run_step(call, job);
-    return call.options.has("jobid") ? join_job(call) : submit_step(call);
+    return call.options.has("jobid")
+               ? join_job(call)
+               : submit_attached(call, std::filesystem::path(call.args[0]).filename(), true);
+}
+
+Result<int> salloc(Call& call) {
+    const auto name =
+        call.args.empty() ? "interactive" : std::filesystem::path(call.args[0]).filename().string();
+    if (call.args.empty()) {
+        const auto shell = environment_variable("SHELL");
+        call.args = {shell.empty() ? "/bin/sh" : shell};
+    }
+    return submit_attached(call, name, false);
 }
 
 }  // namespace drover::cli::slurm

@@ -10,8 +10,10 @@
 #include <thread>
 
 #include "base/file_pattern.h"
+#include "base/strings.h"
 #include "cli/framework/own_task.h"
 #include "cli/slurm/job_request.h"
+#include "cli/slurm/resource_limits.h"
 #include "cli/slurm/step_plan.h"
 
 namespace drover::cli::slurm {
@@ -63,8 +65,8 @@ Result<StepChannel> fork_worker(std::vector<StepNode>& others, StepPlan& plan) {
 class TaskDescriber {
  public:
     TaskDescriber(const Options& options, const StepRequest& request, const StepPlan& plan,
-                  init::Entries& job)
-        : options_(options), request_(request), plan_(plan), job_(job) {}
+                  init::Entries& job, std::string limits)
+        : options_(options), request_(request), plan_(plan), job_(job), limits_(std::move(limits)) {}
 
     int64_t tasks_before(size_t node) const {
         return std::reduce(request_.tasks.begin(), request_.tasks.begin() + static_cast<ptrdiff_t>(node));
@@ -85,6 +87,16 @@ class TaskDescriber {
         if (options_.has("cpus-per-task")) env["SLURM_CPUS_PER_TASK"] = options_.text("cpus-per-task");
         if (options_.has("ntasks-per-node")) env["SLURM_NTASKS_PER_NODE"] = options_.text("ntasks-per-node");
         env[kTaskDirectory] = directory();
+        env[init::kLimitsEntry] = limits_;
+        for (const char* name : {"PMI_FD", "PMI_RANK", "PMI_SIZE", "PMIX_NAMESPACE"})
+            env.erase(name);  // of an enclosing step
+        if (offers_pmi()) {
+            env[kTaskPmi] = "1";
+            // Without a rank, this makes Open MPI fail and recommend mpirun, instead of starting as rank 0.
+            env["PMIX_NAMESPACE"] = "none";
+            env.try_emplace("MPIR_CVAR_PMI_VERSION", "1");  // MPICH would not know which of the two to use
+            env["PMI_SIZE"] = env["SLURM_STEP_NUM_TASKS"];
+        }
         if (options_.has("preserve-env")) return env;
         env["SLURM_NNODES"] = env["SLURM_STEP_NUM_NODES"];
         env["SLURM_NTASKS"] = env["SLURM_NPROCS"] = env["SLURM_STEP_NUM_TASKS"];
@@ -101,13 +113,13 @@ class TaskDescriber {
         std::vector<int64_t> ranks(static_cast<size_t>(plan_.nodes[node].tasks));
         std::iota(ranks.begin(), ranks.end(), tasks_before(node));
         env["SLURM_GTIDS"] = fmt::to_string(fmt::join(ranks, ","));
-        std::span gpus = plan_.nodes[node].gpus;
+        const auto& gpus = plan_.nodes[node].gpus;
         if (request_.node.gpus > 0)
             env["SLURM_STEP_GPUS"] =
                 gpus.empty() ? job_["SLURM_JOB_GPUS"] : fmt::to_string(fmt::join(gpus, ","));
-        if (const auto each = static_cast<size_t>(request_.gpus_per_task); each > 0)
-            gpus = gpus.subspan(static_cast<size_t>(local) * each, each);
-        if (!gpus.empty()) env[kTaskGpus] = fmt::to_string(fmt::join(gpus, ","));
+        if (const auto own = gpus_of_task(request_, gpus, local); !own.empty())
+            env[kTaskGpus] = fmt::to_string(fmt::join(own, ","));
+        if (offers_pmi()) env["PMI_RANK"] = rank;
         env[kTaskInput] = file(options_.text("input"), node, rank);
         env[kTaskOutput] = file(options_.text("output"), node, rank);
         env[kTaskError] = file(options_.text("error", options_.text("output")), node, rank);
@@ -120,6 +132,10 @@ class TaskDescriber {
     }
 
  private:
+    bool offers_pmi() const {
+        return tasks_before(plan_.nodes.size()) > 1 && options_.text("mpi") != "none" && !options_.has("pty");
+    }
+
     std::filesystem::path directory() const {
         std::error_code ignored;
         return std::filesystem::absolute(options_.text("chdir", "."), ignored);
@@ -148,6 +164,7 @@ class TaskDescriber {
     const StepRequest& request_;
     const StepPlan& plan_;
     init::Entries& job_;
+    const std::string limits_;
 };
 
 }  // namespace
@@ -156,8 +173,14 @@ Result<int> run_step(const Call& call, init::Entries& job) {
     DROVER_CHECK(call.review(true));
     DROVER_TRY(const int64_t time_limit_ns, time_option(call.options));
     DROVER_TRY(const auto request, read_step_request(call.options, job, own_environment()));
+    DROVER_TRY(auto limits, propagated_limits(call.options, "ALL"));
+    if (!parse_uint(call.options.text("wait", "0")))
+        return call.options.invalid("wait", "a number of seconds");
+    if (!request.ignored_binding.empty())
+        call.warn(fmt::format("--gpu-bind={} is ignored: expected none, single, per_task or map_gpu.",
+                              request.ignored_binding));
     DROVER_TRY(auto plan, await_plan(call, request));
-    const TaskDescriber describer(call.options, request, plan, job);
+    const TaskDescriber describer(call.options, request, plan, job, std::move(limits));
     const size_t own = parse_uint(job["DROVER_GANG_RANK"]).value_or(0);
     if (call.options.has("pty")) {
         if (plan.nodes[0].position != own)
@@ -187,7 +210,7 @@ Result<int> run_step(const Call& call, init::Entries& job) {
         channel.send({FrameType::Start});
         nodes.push_back({name, std::move(channel)});
     }
-    const int code = relay_step(call, nodes, describer.tasks_before(plan.nodes.size()), time_limit_ns);
+    const int code = relay_step(call, nodes, request.tasks, time_limit_ns);
     // The script must not continue without a node: it could succeed before the servers requeue the job.
     for (size_t at = 0; at < nodes.size(); ++at)
         if (const size_t position = plan.nodes[at].position; position != own && code != 0)

@@ -15,6 +15,7 @@ struct StepNode {
     bool done = false;
 };
 // Passes input, output and signals until the tasks have ended. A time limit of 0 means none.
-int relay_step(const Call& call, std::vector<StepNode>& nodes, int64_t tasks, int64_t time_limit_ns);
+int relay_step(const Call& call, std::vector<StepNode>& nodes, const std::vector<int64_t>& tasks,
+               int64_t time_limit_ns);
 
 }  // namespace drover::cli::slurm

@@ -32,6 +32,8 @@ enum class FrameType : uint8_t {
     Exit,  // in decimal: the exit code, or minus the signal
     InputTaken,
     Done,  // `number` is 1 if the member is being stopped
+    // In both directions, with the task in `number`.
+    Pmi,
 };
 
 struct Frame {

@@ -2,6 +2,7 @@
 #include "cli/slurm/step_plan.h"
 
 #include <fcntl.h>
+#include <re2/re2.h>
 
 #include "base/strings.h"
 
@@ -32,7 +33,35 @@ Status choose_candidates(const Options& options, StepRequest& request) {
     return {};
 }
 
+void read_gpu_binding(std::string binding, StepRequest& request) {
+    std::string list;
+    int64_t count = 0;
+    RE2::Replace(&binding, "^verbose,?", "");
+    if (binding == "none") {
+        request.sees_all_gpus = true;
+    } else if (RE2::FullMatch(binding, R"(single:([1-9]\d{0,4}))", &count)) {
+        request.tasks_per_gpu = count;
+    } else if (RE2::FullMatch(binding, R"(per_task:([1-9]\d{0,4}))", &count)) {
+        request.gpus_per_task = count;
+    } else if (RE2::FullMatch(binding, R"(map_gpu:(\d{1,4}(?:,\d{1,4})*))", &list)) {
+        for (const auto& item : split(list, ',')) request.gpu_map.push_back(parse_int(item).value_or(0));
+    } else {
+        request.ignored_binding = binding;
+    }
+}
+
 }  // namespace
+
+std::vector<int64_t> gpus_of_task(const StepRequest& request, std::vector<int64_t> held, int64_t local) {
+    if (request.sees_all_gpus || request.node.gpus == 0) return held;
+    if (const int64_t each = request.gpus_per_task; each > 0 && request.gpu_map.empty())
+        return {held.begin() + local * each, held.begin() + (local + 1) * each};
+    if (request.gpu_map.empty() && request.tasks_per_gpu == 0) return held;
+    const int64_t at = request.gpu_map.empty()
+                           ? local / request.tasks_per_gpu
+                           : request.gpu_map[static_cast<size_t>(local) % request.gpu_map.size()];
+    return {held.empty() ? at % request.node.gpus : held[static_cast<size_t>(at) % held.size()]};
+}
 
 Result<StepRequest> read_step_request(const Options& options, init::Entries job, init::Entries env) {
     const auto number = [](const std::string& text) {
@@ -63,6 +92,11 @@ Result<StepRequest> read_step_request(const Options& options, init::Entries job,
     request.gpus_per_task = counts.gpus_per_task > 0 || request.gpus_per_node > 0
                                 ? counts.gpus_per_task
                                 : number(env["SLURM_GPUS_PER_TASK"]);
+    request.tasks_per_gpu =
+        counts.tasks_per_gpu > 0 ? counts.tasks_per_gpu : number(env["SLURM_NTASKS_PER_GPU"]);
+    if (request.tasks_per_gpu > 0 && request.gpus_for(most) == 0)
+        request.gpus_per_node = std::min(request.node.gpus, divide_up(most, request.tasks_per_gpu));
+    read_gpu_binding(options.text("gpu-bind", env["SLURM_GPU_BIND"]), request);
     // A step inside a step would wait for its parent.
     request.overlaps = options.has("overlap") || options.has("overcommit") || options.has("pty") ||
                        env.contains("SLURM_STEP_ID");

@@ -15,10 +15,17 @@ struct StepRequest {
     std::vector<int64_t> tasks;      // of each of the step's nodes
     int64_t cpus_per_task = 1, gpus_per_task = 0;
     int64_t gpus_per_node = 0;  // without either count, the tasks see all GPUs and hold none
-    bool overlaps = false;      // holds nothing, and does not wait
+    // What each task sees of the step's GPUs, if that is not `gpus_per_task`.
+    bool sees_all_gpus = false;
+    int64_t tasks_per_gpu = 0;
+    std::vector<int64_t> gpu_map;  // by the task's number on its node
+    std::string ignored_binding;
+    bool overlaps = false;  // holds nothing, and does not wait
 
     int64_t gpus_for(int64_t count) const { return std::max(gpus_per_node, gpus_per_task * count); }
 };
+// Returns the GPUs of a node's task, out of those that the step holds there. Empty means all of the job's.
+std::vector<int64_t> gpus_of_task(const StepRequest& request, std::vector<int64_t> held, int64_t local);
 // `job` has the variables that the job began with, and `env` the current ones.
 Result<StepRequest> read_step_request(const Options& options, init::Entries job, init::Entries env);
 

@@ -4,10 +4,12 @@
 #include <sys/signalfd.h>
 
 #include <cstring>
+#include <numeric>
 
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/framework/own_task.h"
+#include "cli/slurm/pmi_server.h"
 #include "cli/slurm/step.h"
 #include "cli/submit/line_merger.h"
 
@@ -19,8 +21,12 @@ constexpr size_t kStepChunkBytes = 32u << 10;
 
 class StepRelay {
  public:
-    StepRelay(const Call& call, std::vector<StepNode>& nodes, int64_t tasks)
-        : call_(call), nodes_(nodes), tasks_(tasks) {
+    StepRelay(const Call& call, std::vector<StepNode>& nodes, const std::vector<int64_t>& tasks)
+        : call_(call),
+          nodes_(nodes),
+          tasks_(std::reduce(tasks.begin(), tasks.end())),
+          tasks_per_node_(tasks),
+          pmi_(tasks) {
         const auto input = call.options.text("input", "all");
         reads_input_ = input == "all" || parse_uint(input);
     }
@@ -41,7 +47,8 @@ class StepRelay {
             pass_signals();
             for (auto& node : nodes_)
                 if (!node.done) receive(node);
-            if (deadline_ != 0 && mono_now() > deadline_) expire();
+            if (deadline_ != 0 && mono_now() > deadline_ && !std::ranges::all_of(nodes_, &StepNode::done))
+                expire();
         }
         for (auto& [source, text] : held_) print(source, text, text.size());
 
@@ -86,7 +93,7 @@ class StepRelay {
     void expire() {
         deadline_ = 0;
         if (terminating_) return send_all({FrameType::Signal, SIGKILL});
-        fail(1, "the step has reached its time limit");
+        fail(1, deadline_reason_);
         terminate();
     }
 
@@ -100,6 +107,7 @@ class StepRelay {
         while (const auto frame = node.channel.receive()) {
             if (frame->type == FrameType::Output || frame->type == FrameType::ErrorOutput) add_output(*frame);
             if (frame->type == FrameType::Exit) note_exit(node, *frame);
+            if (frame->type == FrameType::Pmi) serve_pmi(*frame);
             if (frame->type == FrameType::InputTaken) node.takes_input = false;
             if (frame->type == FrameType::Done) node.done = true;
             if (frame->type == FrameType::Done && frame->number != 0) exit_code_ = std::max(exit_code_, 1);
@@ -110,7 +118,43 @@ class StepRelay {
         terminate();
     }
 
+    void serve_pmi(const Frame& frame) {
+        const auto replies = pmi_.receive(frame.number, frame.data);
+        if (!replies) return end_mpi_program(replies.error());
+        for (const auto& reply : *replies)
+            nodes_[node_of(reply.rank)].channel.send({FrameType::Pmi, reply.rank, reply.line});
+    }
+
+    size_t node_of(uint32_t rank) const {
+        size_t node = 0;
+        for (int64_t end = tasks_per_node_[0]; rank >= end && node + 1 < nodes_.size();)
+            end += tasks_per_node_[++node];
+        return node;
+    }
+
+    void end_mpi_program(const Error& error) {
+        if (!terminating_ && !own_task_is_stopping()) fail(1, error.message());
+        terminate();
+    }
+
+    // Applies --wait, which counts from the first exit.
+    void limit_wait() {
+        const int64_t seconds =
+            std::min<int64_t>(parse_int(call_.options.text("wait")).value_or(0), INT32_MAX);
+        const int64_t end = mono_now() + seconds * kSecond;
+        if (seconds == 0 || terminating_ || (deadline_ != 0 && deadline_ <= end)) return;
+        deadline_ = end;
+        deadline_reason_ =
+            fmt::format("the first task exited {} seconds ago, so the others are stopped", seconds);
+    }
+
     void note_exit(const StepNode& node, const Frame& frame) {
+        report_exit(node, frame);
+        limit_wait();
+        if (const auto status = pmi_.note_exit(frame.number); !status) end_mpi_program(status.error());
+    }
+
+    void report_exit(const StepNode& node, const Frame& frame) {
         const auto code = static_cast<int>(parse_int(frame.data).value_or(1));
         if (code == 0) return;
         fail(code > 0 ? code : 128 - code,
@@ -144,17 +188,21 @@ class StepRelay {
     const Call& call_;
     std::vector<StepNode>& nodes_;
     const int64_t tasks_;
+    const std::vector<int64_t> tasks_per_node_;
+    PmiServer pmi_;
     const UniqueFd signals_ = capture_signals();
     std::map<Source, std::string> held_;
     std::array<LineMerger, 2> mergers_;
     int64_t deadline_ = 0;
+    std::string deadline_reason_ = "the step has reached its time limit";
     int exit_code_ = 0;
     bool reads_input_ = false, terminating_ = false, lost_output_ = false;
 };
 
 }  // namespace
 
-int relay_step(const Call& call, std::vector<StepNode>& nodes, int64_t tasks, int64_t time_limit_ns) {
+int relay_step(const Call& call, std::vector<StepNode>& nodes, const std::vector<int64_t>& tasks,
+               int64_t time_limit_ns) {
     return StepRelay(call, nodes, tasks).run(time_limit_ns);
 }
 

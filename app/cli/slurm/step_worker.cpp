@@ -17,6 +17,8 @@
 namespace drover::cli::slurm {
 namespace {
 
+constexpr int kPmiDescriptorMin = 20;  // shell scripts use those below 10 freely
+
 [[noreturn]] void fail_task(const std::string& what) {
     constexpr int kExitNotStarted = 2;  // as on Slurm
     static_cast<void>(
@@ -92,7 +94,7 @@ class StepWorker {
     struct Task {
         uint32_t rank = 0;
         pid_t pid = 0;
-        UniqueFd input, output, error;
+        UniqueFd input, output, error, pmi;
         std::string unwritten = {};
         bool exited = false;
     };
@@ -104,8 +106,9 @@ class StepWorker {
         for (const auto& task : tasks_) {
             if (!task.unwritten.empty()) entries.push_back({task.input.get(), POLLOUT, 0});
             if (has_room())
-                entries.insert(entries.end(),
-                               {{task.output.get(), POLLIN, 0}, {task.error.get(), POLLIN, 0}});
+                entries.insert(entries.end(), {{task.output.get(), POLLIN, 0},
+                                               {task.error.get(), POLLIN, 0},
+                                               {task.pmi.get(), POLLIN, 0}});
         }
         ::poll(entries.data(), entries.size(), -1);
         discard_signals(signals_);
@@ -117,6 +120,10 @@ class StepWorker {
         if (frame.type == FrameType::Task) start(frame.number, init::decode_entries(frame.data));
         if (frame.type == FrameType::Start) running_ = true;
         if (frame.type == FrameType::Signal) signal_tasks(static_cast<int>(frame.number));
+        // A task waits for each short reply, so its socket has room.
+        if (const auto task = std::ranges::find(tasks_, frame.number, &Task::rank);
+            frame.type == FrameType::Pmi && task != tasks_.end())
+            ::send(task->pmi.get(), frame.data.data(), frame.data.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
         if (frame.type != FrameType::Input) return;
         owes_receipt_ = true;
         for (auto& task : tasks_) {
@@ -127,6 +134,10 @@ class StepWorker {
 
     void start(uint32_t rank, init::Entries entries) {
         auto input = open_pipe(), output = open_pipe(), error = open_pipe();
+        std::array<int, 2> pmi = {-1, -1};
+        if (env_.contains(kTaskPmi) && ::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pmi.data()) != 0)
+            fail_task("socketpair");
+        const UniqueFd tasks_pmi(pmi[1]);
         const pid_t pid = ::fork();
         if (pid < 0) fail_task("fork");
         ::setpgid(pid, pid);
@@ -134,13 +145,16 @@ class StepWorker {
             ::dup2(input.first.get(), STDIN_FILENO);
             ::dup2(output.second.get(), STDOUT_FILENO);
             ::dup2(error.second.get(), STDERR_FILENO);
+            if (tasks_pmi)
+                entries["PMI_FD"] = std::to_string(::fcntl(tasks_pmi.get(), F_DUPFD, kPmiDescriptorMin));
             entries.merge(env_);
             exec_task(command_, std::move(entries));
         }
         for (const auto* own : {&input.second, &output.first, &error.first})
             static_cast<void>(set_nonblocking(own->get()));
-        tasks_.push_back(
-            {rank, pid, std::move(input.second), std::move(output.first), std::move(error.first)});
+        if (tasks_pmi) static_cast<void>(set_nonblocking(pmi[0]));
+        tasks_.push_back({rank, pid, std::move(input.second), std::move(output.first), std::move(error.first),
+                          UniqueFd(pmi[0])});
     }
 
     void signal_tasks(int signal) const {
@@ -161,7 +175,9 @@ class StepWorker {
 
     // Sends all that the pipes hold now.
     void copy_output(Task& task) {
-        for (auto* pipe : {&task.output, &task.error}) {
+        for (const auto& [pipe, type] : {std::pair(&task.output, FrameType::Output),
+                                         {&task.error, FrameType::ErrorOutput},
+                                         {&task.pmi, FrameType::Pmi}}) {
             int available = 0;
             if (!*pipe || ::ioctl(pipe->get(), FIONREAD, &available) != 0) continue;
             std::string data(static_cast<size_t>(available) + 1, '\0');
@@ -169,8 +185,7 @@ class StepWorker {
             if (size == 0) pipe->reset();
             if (size <= 0) continue;
             data.resize(static_cast<size_t>(size));
-            channel_.send({pipe == &task.output ? FrameType::Output : FrameType::ErrorOutput, task.rank,
-                           std::move(data)});
+            channel_.send({type, task.rank, std::move(data)});
         }
     }
 
@@ -254,6 +269,7 @@ void exec_task(std::vector<std::string> command, init::Entries task) {
     redirect_task(STDIN_FILENO, task[kTaskInput]);
     redirect_task(STDOUT_FILENO, task[kTaskOutput]);
     redirect_task(STDERR_FILENO, task[kTaskError]);
+    init::apply_limits(task[init::kLimitsEntry]);
     ::clearenv();
     for (const auto& [name, value] : task)
         if (!name.starts_with('.')) ::setenv(name.c_str(), value.c_str(), 1);

@@ -12,6 +12,7 @@ namespace drover::cli::slurm {
 inline constexpr const char *kTaskDirectory = ".directory", *kTaskInput = ".input", *kTaskOutput = ".output",
                             *kTaskError = ".error";
 inline constexpr const char* kTaskGpus = ".gpus";  // positions among the job's GPUs; absent for all
+inline constexpr const char* kTaskPmi = ".pmi";    // if present, the task gets a socket in PMI_FD
 
 // Returns the variables that the task was started with, which tools may since have removed. Empty outside a
 // run.

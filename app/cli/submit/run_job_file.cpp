@@ -5,9 +5,9 @@
 #include "base/strings.h"
 #include "cli/submit/run_gpus.h"
 #include "cli/submit/run_spec.h"
-#include "cli/submit/terminal_session.h"
 #include "hcl/formatter.h"
 #include "hcl/value.h"
+#include "model/partitions.h"
 
 namespace drover::cli {
 namespace {
@@ -39,7 +39,7 @@ bool may_use_host_network(const model::Namespace& ns) {
 }
 
 std::string run_config_block(const RunSpec& spec, const model::Namespace& ns) {
-    auto command = spec.session ? terminal_keeper_command() : spec.command;
+    auto command = spec.command;
     if (spec.init.steps() && spec.nodes > 0) command.insert(command.begin(), {"srun", kGangMemberOption});
     std::string out;
     if (spec.slurm_defaults && !spec.on_host) out += "readonly_rootfs = true\n";
@@ -151,6 +151,7 @@ std::string run_init_block(const RunSpec& spec) {
     add("error", init.error());
     add("umask", init.umask());
     add("warn", init.warn());
+    if (spec.session) add("session", spec.tty ? "terminal" : "pipes");
     if (init.append()) out += "append = true\n";
     if (init.steps()) out += "steps = true\n";
     return out.empty() && spec.for_older_servers ? "" : hcl_block("init", out);
@@ -189,6 +190,10 @@ std::string run_task_block(const RunSpec& spec, const model::Namespace& ns) {
         out +=
             hcl_block("volume_mount", fmt::format("volume = {}\ndestination = {}\n",
                                                   hcl::quote(volume.name()), literal_field(volume.path())));
+    for (const auto& mount : spec.mounts)
+        out += hcl_block("volume_mount",
+                         fmt::format("volume = {}\ndestination = {}\nread_only = {}\n",
+                                     hcl::quote(mount.volume), literal_field(mount.path), mount.read_only));
     if (spec.script) out += run_script_block(*spec.script);
     return hcl_block(fmt::format("task \"{}\"", kRunTask), out);
 }
@@ -227,6 +232,14 @@ std::string run_group_block(const RunSpec& spec, const model::Namespace& ns) {
     return hcl_block(R"(group "run")", out + run_task_block(spec, ns));
 }
 
+std::string run_dependency_block(const model::JobDependency& dependency) {
+    auto out = fmt::format("after = \"{}\"\n", dependency.after());
+    if (dependency.has_index()) out += fmt::format("index = {}\n", dependency.index());
+    if (dependency.paired()) out += "paired = true\n";
+    if (dependency.unless_skipped()) out += "unless_skipped = true\n";
+    return hcl_block("dependency " + hcl::quote(dependency.job_id()), out);
+}
+
 Status check_warning_time(const RunSpec& spec, const model::Namespace& ns) {
     const int64_t limit = effective_time_limit(spec, ns);
     if (limit == 0 || spec.warning_before_ns < limit) return {};
@@ -241,7 +254,7 @@ Status check_warning_time(const RunSpec& spec, const model::Namespace& ns) {
 
 int64_t effective_time_limit(const RunSpec& spec, const model::Namespace& ns) {
     if (spec.time_limit_ns > 0) return spec.time_limit_ns;
-    return ns.runs().default_time_limit() > 0 ? ns.runs().default_time_limit() : ns.runs().max_time_limit();
+    return model::run_limits_in(ns, spec.partition).default_time_limit();
 }
 
 Result<std::string> run_job_file(const RunSpec& spec, const model::Namespace& ns) {
@@ -249,12 +262,16 @@ Result<std::string> run_job_file(const RunSpec& spec, const model::Namespace& ns
     auto out = fmt::format("name = {}\nnamespace = {}\ntype = \"batch\"\nretention = \"168h\"\n",
                            hcl::quote(spec.name), hcl::quote(ns.name()));
     if (spec.priority > 0) out += fmt::format("priority = {}\n", spec.priority);
-    if (!spec.pool.empty()) out += fmt::format("node_pool = {}\n", hcl::quote(spec.pool));
+    if (!spec.partition.empty())
+        out += fmt::format("partition = {}\n", hcl::quote(spec.partition));
+    else if (!spec.pool.empty())
+        out += fmt::format("node_pool = {}\n", hcl::quote(spec.pool));
+    if (spec.singleton) out += "singleton = true\n";
+    if (!spec.start_after.empty()) out += fmt::format("start_after = {}\n", hcl::quote(spec.start_after));
     std::string meta;
     for (const auto& [key, value] : spec.meta) meta += fmt::format("{} = {}\n", key, hcl::quote(value));
     if (!meta.empty()) out += hcl_block("meta", meta);
-    for (const auto& [id, outcome] : spec.dependencies)
-        out += hcl_block("dependency " + hcl::quote(id), fmt::format("after = \"{}\"\n", outcome));
+    for (const auto& dependency : spec.dependencies) out += run_dependency_block(dependency);
     if (spec.nodes > 0) out += run_gang_block(spec);
     out += run_group_block(spec, ns);
     return hcl::format_source(hcl_block("job " + hcl::quote(spec.id), out).substr(1), "submit.nomad.hcl");

@@ -17,6 +17,7 @@
 #include "cli/framework/own_task.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/submit/workspace.h"
+#include "model/partitions.h"
 
 namespace drover::cli {
 namespace {
@@ -114,7 +115,7 @@ Status read_resource_flags(const Invocation& in, RunSpec& spec) {
     DROVER_TRY(spec.nodes, count_flag(in, "nodes", 1));
     DROVER_TRY(spec.retries, count_flag(in, "retries", 0));
     DROVER_TRY(spec.priority, count_flag(in, "priority", 1));
-    DROVER_TRY(spec.memory_mb, memory_flag(in, "memory", default_memory_mb(spec.gpus)));
+    DROVER_TRY(spec.memory_mb, memory_flag(in, "memory", default_memory_mb({}, spec.gpus, 1)));
     DROVER_TRY(spec.disk_mb, memory_flag(in, "disk", 0));
     if (!in.given("time")) return {};
     spec.time_limit_ns = parse_time_limit(in.text("time"));
@@ -150,6 +151,9 @@ Status read_signal_flag(const std::string& text, RunSpec& spec) {
 
 Status read_placement_flags(const Invocation& in, RunSpec& spec) {
     spec.pool = in.text("pool");
+    spec.whole_nodes = in.on("exclusive");
+    if (in.given("pool") && in.given("partition"))
+        return Error(Code::InvalidArgument, "-pool and -partition cannot be combined: remove one of them");
     for (const auto& text : in.list("constraint")) {
         RunSpec::Constraint one;
         if (!RE2::FullMatch(text, R"(((?:attr|meta|node)\.[\w./-]+) *(!=|<=|>=|=|<|>) *([^=].*))",
@@ -186,7 +190,9 @@ Status read_after_flags(const Invocation& in, RunSpec& spec) {
                 id = text.substr(known.size() + 1);
             }
         if (id.empty()) return invalid_flag("after", text, "a run's ID");
-        spec.dependencies[id] = outcome;
+        auto& dependency = spec.dependencies.emplace_back();
+        dependency.set_job_id(id);
+        dependency.set_after(outcome);
     }
     return {};
 }
@@ -267,8 +273,29 @@ std::string own_umask() {
     return fmt::format("{:03o}", mask);
 }
 
-int64_t default_memory_mb(int64_t gpus) {
-    return gpus > 0 ? gpus * kDefaultMemoryPerGpuMb : kDefaultMemoryMb;
+int64_t default_memory_mb(const model::Partition& limits, int64_t gpus, int64_t cpus) {
+    if (gpus > 0 && limits.default_memory_per_gpu() > 0) return gpus * limits.default_memory_per_gpu();
+    if (limits.default_memory_per_cpu() > 0)
+        return std::max<int64_t>(1, cpus) * limits.default_memory_per_cpu();
+    return gpus > 0 ? gpus * kDefaultMemoryPerGpuMb : std::max<int64_t>(1, cpus) * kDefaultMemoryMb;
+}
+
+void choose_partition(const model::Namespace& ns, std::string name, RunSpec& spec) {
+    if (name.empty()) name = ns.runs().default_partition();
+    const auto* partition = model::find_partition(ns, name);
+    spec.partition = partition != nullptr ? name : "";
+    spec.pool = partition != nullptr ? model::pool_of(ns, partition) : name;
+}
+
+void add_dependency(model::JobDependency dependency, RunSpec& spec) {
+    const auto same = std::ranges::find_if(spec.dependencies, [&](const model::JobDependency& one) {
+        return one.job_id() == dependency.job_id() && one.has_index() == dependency.has_index() &&
+               one.index() == dependency.index();
+    });
+    if (same == spec.dependencies.end())
+        spec.dependencies.push_back(std::move(dependency));
+    else if (dependency.after() != "any")
+        *same = std::move(dependency);
 }
 
 // All units are binary, like the MB of a job file.
@@ -320,10 +347,15 @@ std::vector<Flag> run_spec_flags() {
         {"disk", kText,
          "The size of the run's own files on each node, such as 20G. Default: the namespace's, or 300M."},
         {"exclude", kList, "Avoid the nodes with these comma-separated names."},
+        {"exclusive", kBool,
+         "Take whole nodes: all the cores and GPUs that services leave, and by default all such memory."},
+        {"partition", kText, "One of the namespace's partitions. Default: the namespace's."},
         {"pool", kText, "The node pool. Default: the namespace's."},
         {"port", kInt,
          "Assign a port, which the command finds in PORT, and forward this local port to it while attached."},
-        {"cpus", kInt, "The CPU cores to reserve on each node. Default: a share of the unreserved cores."},
+        {"cpus", kInt,
+         "The CPU cores to reserve on each node. Default: the namespace's for each GPU, or a share of the "
+         "unreserved cores."},
         {"detach", kBool, "Print the run's ID and return."},
         {"device", kList,
          "Devices on each node, as NAME:COUNT. The name is a type, vendor/type or vendor/type/model, as in "
@@ -334,7 +366,8 @@ std::vector<Flag> run_spec_flags() {
         {"gpus", kText, "The number of GPUs on each node, optionally after a model, as in h100:2."},
         {"image", kText, "Run the command in this container image, without the image's entrypoint."},
         {"memory", kText,
-         "The memory on each node, such as 32G. Default: 8G for each GPU, or 1G without one."},
+         "The memory on each node, such as 32G. Default: the namespace's, or 8G for each GPU, or 1G without "
+         "one."},
         {"name", kText, "The first part of the run's ID. Default: the name of the script or program."},
         {"nodes", kInt, "Run the command on this many nodes at once."},
         {"output", kText,
@@ -362,7 +395,7 @@ Result<RunSpec> read_run_spec(const Invocation& in) {
     spec.command = in.args;
     if (spec.command[0].empty()) return Error(Code::InvalidArgument, "the command is an empty string");
     for (const auto& word : spec.command) DROVER_CHECK(check_utf8("the argument", word));
-    for (const char* flag : {"after", "exclude", "pool", "image", "output", "signal"})
+    for (const char* flag : {"after", "exclude", "partition", "pool", "image", "output", "signal"})
         for (const auto& value : in.list(flag)) DROVER_CHECK(check_utf8(fmt::format("-{}", flag), value));
     spec.name = in.given("name") ? in.text("name") : default_run_name(spec.command);
     if (spec.name.empty() || spec.name.size() > kRunNameBytesMax || spec.name.starts_with('-') ||

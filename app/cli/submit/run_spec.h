@@ -53,6 +53,13 @@ struct RunSpec {
     int64_t priority = 0;       // 0: the default
 
     std::string pool;
+    std::string partition;  // if set, `pool` is its pool
+    bool whole_nodes = false;
+    struct Mount {
+        std::string volume, path;
+        bool read_only = false;
+    };
+    std::vector<Mount> mounts;  // of shared volumes, besides those at their own paths
     struct Constraint {
         std::string attribute, operand, value;
     };
@@ -68,7 +75,9 @@ struct RunSpec {
     int64_t retries = 0;
     bool requeue = false;
     bool hold = false;
-    std::map<std::string, std::string> dependencies;  // a job's ID, and the outcome to wait for
+    std::vector<model::JobDependency> dependencies;
+    bool singleton = false;
+    std::string start_after;
     std::string warning_signal;
     int64_t warning_before_ns = 0;
 
@@ -89,7 +98,12 @@ Result<RunSpec> read_run_spec(const Invocation& in);
 std::string new_run_id(std::string name);
 std::string local_login_name();
 std::string own_umask();
-int64_t default_memory_mb(int64_t gpus);
+// Returns the memory of a run that requests none.
+int64_t default_memory_mb(const model::Partition& limits, int64_t gpus, int64_t cpus);
+// Selects a partition of the namespace, or else a pool. An empty name selects the default of either.
+void choose_partition(const model::Namespace& ns, std::string name, RunSpec& spec);
+// A later one replaces an earlier one for the same job and index, unless it accepts any end.
+void add_dependency(model::JobDependency dependency, RunSpec& spec);
 // These three return 0 or false for invalid text.
 int64_t parse_size_mb(std::string_view text);
 int64_t parse_time_limit(const std::string& text);

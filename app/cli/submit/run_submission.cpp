@@ -149,7 +149,7 @@ int stay_attached(Streams& io, api::Client& client, const RunSpec& spec, const I
     };
     const auto follow = [&]() -> Status {
         DROVER_CHECK(watcher.update());
-        if (spec.session) return run_terminal_session(io, client, watcher, spec);
+        if (spec.session) return run_terminal_session(io, client, watcher, spec, interrupt);
         DROVER_CHECK(print_run_output(output, client, watcher, true));
         return {};
     };

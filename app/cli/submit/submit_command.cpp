@@ -9,10 +9,12 @@
 #include "cli/framework/verb_flags.h"
 #include "cli/job/plain_error.h"
 #include "cli/job/run_commands.h"
+#include "cli/submit/node_offer.h"
 #include "cli/submit/run_gpus.h"
 #include "cli/submit/run_submission.h"
 #include "cli/submit/run_watcher.h"
 #include "cli/submit/workspace.h"
+#include "model/partitions.h"
 #include "model/runs.h"
 
 namespace drover::cli {
@@ -37,14 +39,39 @@ void apply_defaults(const Invocation& in, const model::Namespace& ns, RunSpec& s
                                                      path));
 }
 
+// Applies the partition, and the resources that the namespace or a whole node gives.
+Status apply_site_policy(const Invocation& in, api::Client& client, const model::Namespace& ns,
+                         RunSpec& spec) {
+    if (!in.given("pool")) choose_partition(ns, in.text("partition"), spec);
+    if (in.given("partition") && spec.partition.empty())
+        return make_error(Code::InvalidArgument,
+                          "-partition is {:?}, expected one that `drover namespace status {}` lists",
+                          in.text("partition"), ns.name());
+    const auto limits = model::run_limits_in(ns, spec.partition);
+    if (spec.cores == 0 && !spec.whole_nodes) spec.cores = spec.gpus * limits.default_cpus_per_gpu();
+    // Without the namespace's setting, -cpus does not raise the default.
+    const int64_t cpus = limits.default_memory_per_cpu() > 0 ? spec.cores : 1;
+    if (!in.given("memory"))
+        spec.memory_mb = spec.whole_nodes ? 0 : default_memory_mb(limits, spec.gpus, cpus);
+    if (!spec.whole_nodes && !spec.session) return {};
+    DROVER_TRY(const auto offer, NodeOffer::read(client, ns, spec, spec.whole_nodes));
+    DROVER_CHECK(offer.require_current_servers(spec.session ? "-tty" : "-exclusive"));
+    if (!spec.whole_nodes || offer.take_whole_nodes(spec)) return {};
+    const auto obstacle = offer.obstacle(spec);
+    return make_error(Code::InvalidArgument, "-exclusive finds no size for the run: {}",
+                      obstacle.empty() ? "too few nodes are alike and large enough" : obstacle);
+}
+
 // Replaces numbers and unique prefixes with IDs. The servers refuse whatever is unknown.
 Status resolve_dependencies(api::Client& client, RunSpec& spec) {
-    for (const auto& [name, outcome] : std::exchange(spec.dependencies, {})) {
+    for (auto& dependency : std::exchange(spec.dependencies, {})) {
+        const auto name = dependency.job_id();
         auto run = get_run(client, name, true);
         const bool is_ambiguous = parse_uint(name) && !run && run.error().code() == Code::InvalidArgument;
         if (is_ambiguous) return run.error();
         if (!run && run.error().code() == Code::NotFound) run = find_run_by_prefix(client, name, unix_now());
-        spec.dependencies[run ? run->job_id() : name] = outcome;
+        if (run) dependency.set_job_id(run->job_id());
+        add_dependency(std::move(dependency), spec);
     }
     return {};
 }
@@ -99,6 +126,7 @@ int submit_run(Invocation& in) {
         print_run_note(in.io,
                        "At isolation level restricted, ranks reach each other only at MASTER_PORT. NCCL and "
                        "Gloo need a baseline namespace.");
+    if (const auto sized = apply_site_policy(in, client, *ns, *spec); !sized) return refuse(sized.error());
     require_compute_cards(client, *ns, *spec);
     if (in.on("print-hcl")) {
         const auto job_file = run_job_file(*spec, *ns);

@@ -2,8 +2,11 @@
 // How drover-init, the agent and the commands inside a run communicate: through signals, and files in the
 // task's secrets directory. A running task keeps its init when the agent is upgraded, so only add to this.
 #pragma once
+#include <sys/resource.h>
+
 #include <algorithm>
 #include <csignal>
+#include <cstdlib>
 #include <map>
 #include <string>
 #include <string_view>
@@ -16,6 +19,8 @@ inline constexpr const char* kEnvironmentFile = ".init-environment";  // entries
 inline constexpr const char* kStopFile = ".init-stop";                // the reason; empty until a stop
 // Written by the init.
 inline constexpr const char* kStatusFile = ".init-status";  // entries: pid, peak_bytes, cpu_ns
+
+inline constexpr const char* kSessionSocket = ".init-session";  // see session_link.h
 
 // These two make the init deliver the task's kill signal and its warning signal.
 inline constexpr int kStopRequest = SIGPWR, kWarnRequest = SIGVTALRM;
@@ -43,6 +48,24 @@ inline Entries decode_entries(std::string_view text) {
             entries.emplace(entry.substr(0, equals), entry.substr(equals + 1));
     }
     return entries;
+}
+
+// An entry of an environment that is no variable: soft resource limits, as "RESOURCE:VALUE," for each.
+inline constexpr const char* kLimitsEntry = ".limits";
+
+// Sets this process's soft limits, up to its hard ones.
+inline void apply_limits(const std::string& text) {
+    for (const char* at = text.c_str(); *at != '\0';) {
+        char* end = nullptr;
+        const auto resource = static_cast<decltype(RLIMIT_CORE)>(std::strtoul(at, &end, 10) % RLIM_NLIMITS);
+        if (*end != ':') return;
+        const rlim_t value = std::strtoull(end + 1, &end, 10);
+        if (rlimit limit{}; ::getrlimit(resource, &limit) == 0) {
+            limit.rlim_cur = std::min(value, limit.rlim_max);
+            ::setrlimit(resource, &limit);
+        }
+        at = *end == ',' ? end + 1 : end;
+    }
 }
 
 }  // namespace drover::init

@@ -242,6 +242,8 @@ struct TaskConfig {
     std::string scratch_dir = {};
     // The record for `user`. Absent for the default user, for an image's own users, and under Nomad.
     std::optional<UserAccount> account = {};
+    // The operator lets the task create user namespaces, and mount in them. Never at Isolation::Restricted.
+    bool user_namespaces = false;
 
     std::string task_dir() const { return alloc_dir + "/" + name; }          // holds local, secrets, private, tmp
     std::string shared_alloc_dir() const { return alloc_dir + "/alloc"; }    // holds data, logs, tmp

@@ -16,6 +16,7 @@
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/fsm/apply_access.h"
 #include "server-lite/rpc/ordered_list.h"
+#include "server-lite/state/job_kind.h"
 
 namespace drover::server {
 namespace {
@@ -101,6 +102,7 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
         token.set_expiration_time(before->expiration_time());
         token.set_expiration_ttl(before->expiration_ttl());
         token.set_create_time(before->create_time());
+        token.set_login_identity(before->login_identity());
         return {};
     }
     const auto now = replica.runtime.unix_now();
@@ -283,7 +285,13 @@ void register_acl_endpoints(Endpoints& e) {
             if (alloc && !peer && exec && runs_unisolated(*alloc, r.task()) &&
                 !who->rights.may(node_exec, alloc->alloc->namespace_()))
                 return permission_denied();
+            if (alloc && !peer && needs_run_access(*need))
+                DROVER_CHECK(check_run_access(s, *who, *alloc->job));
             if (alloc && exec && !peer) DROVER_CHECK(admission::check_exec_user(s, *who, *alloc));
+            if (const auto person = person_of(s, *who); alloc && is_run(*alloc->job) &&
+                                                        !alloc->job->submitter().empty() &&
+                                                        !owns(person, *alloc->job))
+                out.set_other_person(person.name);
             out.set_allowed(alloc || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!resolver.enabled());
             const auto report_namespace = [&](const auto& object) {

@@ -14,6 +14,7 @@
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/leader/key_rotator.h"
 #include "server-lite/leader/signer.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -221,6 +222,9 @@ void issue_token(Replica& replica, const model::ACLAuthMethod& method, const clu
     if (!mapped) return done(mapped.error());
     auto token = token_of_login(*replica.store.snapshot(), method, *mapped);
     if (!token) return done(std::move(token).error());
+    if (const auto subject = claims.find("sub");
+        subject != claims.end() && subject->is_string() && has(*replica.store.snapshot(), Feature::RunOwners))
+        token->set_login_identity(fmt::format("{}/{:.255}", method.name(), subject->get<std::string>()));
     token->set_accessor_id(replica.runtime.new_uuid());
     token->set_secret_id(replica.runtime.new_uuid());
     token->set_create_time(replica.runtime.unix_now());

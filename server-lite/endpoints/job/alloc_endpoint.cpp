@@ -3,6 +3,7 @@
 #include "model/status.h"
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/auth/gang_access.h"
+#include "server-lite/auth/run_owner.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/rpc/ordered_list.h"
@@ -22,7 +23,7 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const List
     auto add = [&](const ListPosition& at, const AllocPtr& record) {
         if (!scope.includes(record->brief.ns)) return true;
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
-            if (view == 0) return record->job;
+            if (view == 0) return redactor.visible(record->job);
             if (view == 1)
                 return std::make_shared<model::Allocation>(redactor.redact(spelled_alloc(*record)));
             return std::make_shared<model::AllocationListStub>(redactor.redact(alloc_stub(*record)));
@@ -39,7 +40,7 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const List
     return walked ? page.status() : walked;
 }
 
-void alloc_stop(Replica& replica, const cluster::AllocStopRequest& r,
+void alloc_stop(Replica& replica, TokenResolver& resolver, const cluster::AllocStopRequest& r,
                 Reply<cluster::AllocStopResponse> done) {
     const auto state = replica.store.snapshot();
     const auto record = state->alloc(r.alloc_id());
@@ -54,6 +55,8 @@ void alloc_stop(Replica& replica, const cluster::AllocStopRequest& r,
                            "stop -force` or `drover job stop`",
                            refusal));
     auto command = command_for(r.write());
+    if (const auto caller = resolver.resolve(*state, r.write().auth_token()))
+        note_foreign_change(*state, **caller, *record->job, "stop allocation", command);
     auto& transition = *command.mutable_alloc_transition();
     auto& wanted = (*transition.mutable_transitions())[r.alloc_id()];
     wanted.set_migrate(true);
@@ -126,7 +129,7 @@ void register_alloc_endpoints(Endpoints& e, const PlacementProofs& proofs) {
             return index != 0 ? index : s.table(TableId::Allocs);
         });
     e.write<AllocStopRequest, AllocStopResponse>(
-        "Alloc.Stop", bind_handler(alloc_stop, replica),
+        "Alloc.Stop", bind_handler(alloc_stop, replica, resolver),
         [](const AllocStopRequest& r, const State& s, uint64_t index) {
             AllocStopResponse response;
             response.mutable_meta()->set_index(index);

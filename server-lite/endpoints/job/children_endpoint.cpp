@@ -12,12 +12,14 @@ namespace {
 constexpr size_t kChildrenPerRequest = 1000;
 
 // A child that has been stopped stays pending until its evaluation is done.
-std::vector<JobPtr> waiting_children(const State& state, const std::string& ns, const std::string& parent) {
+std::vector<JobPtr> waiting_children(const State& state, const Caller& caller, const std::string& ns,
+                                     const std::string& parent) {
     std::vector<JobPtr> children;
     const auto* pending = state.jobs.index(Jobs::ByStatus).find(model::kJobStatusPending);
     if (pending == nullptr) return children;
     pending->scan_prefix(job_key(ns, parent + "/"), [&](std::string_view key, std::monostate) {
-        if (auto child = state.jobs.get(key); child->parent_id() == parent && !child->stop())
+        if (auto child = state.jobs.get(key);
+            child->parent_id() == parent && !child->stop() && has_run_access(state, caller, *child))
             children.push_back(std::move(child));
         return children.size() < kChildrenPerRequest;
     });
@@ -60,10 +62,11 @@ void stop_children(Replica& replica, TokenResolver& resolver, const cluster::Sto
     const auto state = replica.store.snapshot();
     const auto caller = resolver.resolve(*state, request.write().auth_token());
     if (!caller) return done(caller.error());
-    const auto children = waiting_children(*state, namespace_of(request.write()), request.parent_id());
+    const auto children =
+        waiting_children(*state, **caller, namespace_of(request.write()), request.parent_id());
     if (children.empty())
         return done(only_index<cluster::StopChildrenResponse>(request, *state, state->index));
-    const auto stopped_by = has(*state, Feature::StoppedBy) ? admission::submitter_of(*state, **caller) : "";
+    const auto stopped_by = has(*state, Feature::StoppedBy) ? person_of(*state, **caller).name : "";
     const auto results = std::make_shared<StopResults>(children.size(), std::move(done));
     for (const auto& child : children) {
         cmd::Command command;

@@ -171,7 +171,7 @@ void dispatch_job(Replica& replica, TokenResolver& resolver,
     if (respond_if_duplicate()) return;
     auto launch = launch_of(replica, **parent, *request);
     if (!launch) return done(std::move(launch).error());
-    launch->mutable_child()->set_submitter(admission::submitter_of(*before, **caller));
+    set_owner(person_of(*before, **caller), *launch->mutable_child());
     admission::apply_run_settings(*before, **caller, *launch->mutable_child());
     std::string warnings;
     if (auto allowed = admission::enforce(

@@ -3,6 +3,7 @@
 
 #include "base/error_reason.h"
 #include "base/strings.h"
+#include "model/dependencies.h"
 #include "model/field_sizes.h"
 #include "model/gangs.h"
 #include "model/job_compare.h"
@@ -12,6 +13,7 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/namespace_rules.h"
+#include "server-lite/admission/partitions.h"
 #include "server-lite/admission/run_settings.h"
 #include "server-lite/diagnosis/unmet.h"
 #include "server-lite/endpoints/acl/default_identities.h"
@@ -182,7 +184,7 @@ Status may_mount(TokenResolver& resolver, const State& state, const std::string&
 
 Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs, const State& state,
              Job& job, const cluster::WriteOptions& write, const DriverConfigs::Places& places,
-             std::string& warnings) {
+             admission::OwnerIntent intent, std::string& warnings) {
     if (job.id().empty() && job.name().empty() && job.task_groups().empty())
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
@@ -200,15 +202,13 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     auto notes = model::job_warnings(job);
     add_exposed_identities(*replica.options.config, job);
     const auto written_updates = groups_with_written_update(job);
+    DROVER_CHECK(admission::apply_partition(state, job));
     model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
     record_update_intent(state, written_updates, job);
     DROVER_TRY(const auto caller, resolver.resolve(state, write.auth_token()));
     if (has(state, Feature::GangRecovery))
         model::set_default_gang_recovery(job, state.job(job.namespace_(), job.id()).get());
-    if (!admission::assign_owner(state, *caller, job))
-        notes.emplace_back(
-            "this version lacks the private environment that the run was submitted with, so all its tasks "
-            "start again without it");
+    DROVER_CHECK(admission::assign_owner(state, *caller, intent, job));
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
     if (job.id().size() > kJobIdBytesMax)
@@ -229,6 +229,11 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
                           "a service with dependencies needs feature level {}: upgrade all servers first",
                           level_of(Feature::ServiceDependencies));
+    if (std::ranges::contains(job.dependencies(), model::kAfterStart, &model::JobDependency::after) &&
+        !has(state, Feature::StartDependency))
+        return make_error(Code::FailedPrecondition, ErrorReason::NeedsFeatureLevel,
+                          "a dependency on a job's start needs feature level {}: upgrade all servers first",
+                          level_of(Feature::StartDependency));
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));

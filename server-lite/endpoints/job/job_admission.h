@@ -6,6 +6,7 @@
 
 #include "model/canonicalize.h"
 #include "proto/cluster/cluster.pb.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/auth/token_resolver.h"
 #include "server-lite/endpoints/job/driver_configs.h"
 #include "server-lite/replica/replica.h"
@@ -15,7 +16,7 @@ namespace drover::server {
 // Validates a submitted job, and fills in its defaults and `warnings`. admission::enforce() must follow.
 Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs, const State& state,
              model::Job& job, const cluster::WriteOptions& write, const DriverConfigs::Places& places,
-             std::string& warnings);
+             admission::OwnerIntent intent, std::string& warnings);
 
 // Returns the caller of a request that registers or changes a job. While reject_job_registration is set,
 // fails for everyone but management tokens.

@@ -77,13 +77,23 @@ Response changed_before(const Request& request, const State& state, uint64_t ind
                                 eval_created_at(index, state, ns, request.job_id()));
 }
 
-void put_job(Replica& replica, cmd::JobUpsert upsert, const std::string& request_id, std::string warnings,
+// Returns the command for a new version of a job, without that version.
+cmd::Command edit_command(const State& state, const Caller& caller, const Job& job,
+                          const cluster::WriteOptions& write, std::string_view action) {
+    cmd::Command command;
+    command.set_request_id(write.request_id());
+    const auto stored = state.job(job.namespace_(), job.id());
+    const auto person = person_of(state, caller);
+    if (stored && !owns(person, *stored) && model::spec_changed(*stored, job))
+        note_foreign_change(state, caller, *stored, owns(person, job) ? "take over" : action, command);
+    return command;
+}
+
+void put_job(Replica& replica, cmd::JobUpsert upsert, cmd::Command command, std::string warnings,
              Reply<JobRegisterResponse> done) {
     const std::string ns = upsert.job().namespace_(), id = upsert.job().id(), eval_id = upsert.eval().id();
     upsert.set_is_launched(true);
     upsert.set_versions_kept(static_cast<uint32_t>(replica.config.job_tracked_versions()));
-    cmd::Command command;
-    command.set_request_id(request_id);
     command.set_in_namespace(ns);
     *command.mutable_job_upsert() = std::move(upsert);
     replica.propose(std::move(command), [&replica, ns, id, eval_id, warnings = std::move(warnings),
@@ -120,20 +130,14 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     if (!caller) return done(caller.error());
     Job job = request.job();
     std::string warnings;
-    if (auto status = admit(replica, resolver, driver_configs, *state, job, request.write(),
-                            request.config_places(), warnings);
+    if (auto status =
+            admit(replica, resolver, driver_configs, *state, job, request.write(), request.config_places(),
+                  {request.take_over(), !request.private_environment().empty()}, warnings);
         !status)
         return done(std::move(status).error());
     if (auto may = may_mount(resolver, *state, request.write().auth_token(), job); !may)
         return done(may.error());
     job.set_nomad_token_id(accessor_of(**caller));
-    if (!request.private_environment().empty() &&
-        job.submitter() != admission::submitter_of(*state, **caller))
-        return done(
-            make_error(Code::PermissionDenied, ErrorReason::NotRunOwner,
-                       "Permission denied: run {:?} belongs to {:?}, and cannot get your environment: "
-                       "submit it under another ID",
-                       job.id(), job.submitter()));
     if (auto valid = preserve(replica.config, job, state->job(job.namespace_(), job.id()).get(), request);
         !valid)
         return done(std::move(valid).error());
@@ -159,10 +163,11 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     if (request.hold() && (!is_run(job) || job.type() != model::kJobTypeBatch))
         return done(Error(Code::InvalidArgument, "only a batch job can be held"));
     upsert.set_hold(request.hold());
+    auto command = edit_command(*state, **caller, job, request.write(), "edit");
     *upsert.mutable_job() = std::move(job);
-    auto put = [&replica, id = request.write().request_id(), warnings,
+    auto put = [&replica, command = std::move(command), warnings,
                 done = std::move(done)](Result<cmd::JobUpsert> ready) {
-        ready ? put_job(replica, std::move(*ready), id, warnings, done) : done(ready.error());
+        ready ? put_job(replica, std::move(*ready), command, warnings, done) : done(ready.error());
     };
     if (request.private_environment().empty()) return put(std::move(upsert));
     add_private_environment(replica, keys, std::move(upsert), request.private_environment(), std::move(put));
@@ -188,8 +193,10 @@ void job_deregister(Replica& replica, TokenResolver& resolver, const cluster::Jo
     deregister.set_job_id(request.job_id());
     deregister.set_purge(request.purge());
     if (const auto caller = resolver.resolve(*state, request.write().auth_token());
-        caller && is_run(*job) && has(*state, Feature::StoppedBy))
-        deregister.set_stopped_by(admission::submitter_of(*state, **caller));
+        caller && is_run(*job) && has(*state, Feature::StoppedBy)) {
+        deregister.set_stopped_by(person_of(*state, **caller).name);
+        note_foreign_change(*state, **caller, *job, "stop", command);
+    }
     deregister.set_no_shutdown_delay(request.no_shutdown_delay());
     std::string eval_id;
     // What an earlier version of it started is stopped too.
@@ -257,7 +264,9 @@ void job_revert(Replica& replica, TokenResolver& resolver, const DutyRef<Evaluat
     upsert.mutable_job()->set_stop(false);
     upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
     keep_parent(*state, *upsert.mutable_job());
-    admission::assign_owner(*state, **caller, *upsert.mutable_job());
+    if (auto may = check_run_access(*state, **caller, *wanted); !may) return done(std::move(may).error());
+    if (auto owned = admission::assign_owner(*state, **caller, {}, *upsert.mutable_job()); !owned)
+        return done(std::move(owned).error());
     std::string warnings;
     if (auto allowed = admission::enforce(
             *state, {upsert.job(), **caller, "revert", request.policy_override()}, warnings);
@@ -275,12 +284,14 @@ void job_revert(Replica& replica, TokenResolver& resolver, const DutyRef<Evaluat
     if (submission) *upsert.mutable_submission() = *submission;
     upsert.set_enforce_index(true);
     upsert.set_job_modify_index(current->job_modify_index());
-    put_job(replica, std::move(upsert), request.write().request_id(), std::move(warnings), std::move(done));
+    auto command = edit_command(*state, **caller, upsert.job(), request.write(), "revert");
+    put_job(replica, std::move(upsert), std::move(command), std::move(warnings), std::move(done));
 }
 
 Result<uint64_t> job_versions(const cluster::JobVersionsRequest& request, const State& state,
-                              cluster::JobVersionsResponse& response) {
-    const auto versions = state.job_versions(namespace_of(request.query()), request.job_id());
+                              const Redactor& redactor, cluster::JobVersionsResponse& response) {
+    auto versions = state.job_versions(namespace_of(request.query()), request.job_id());
+    for (auto& job : versions) job = redactor.visible(job);
     if (versions.empty()) return state.table(TableId::Jobs);
     uint64_t index = 0;
     for (const auto& job : versions) {
@@ -379,23 +390,27 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
     e.read<JobGetRequest, JobGetResponse>(
         {"Job.Get", RunOn::CallerIfSmall},
         [](const auto& r) { return Endpoints::Keys{watch::row<Jobs>(key_of(r))}; },
-        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto job = s.job(ns_of(r), r.job_id());
             if (!job) return s.table(TableId::Jobs);
-            *out.mutable_job() = with_scaling_ids(full_job(*job));
+            *out.mutable_job() = e.redactor(r.query(), s).redact_job(with_scaling_ids(full_job(*job)));
             return job->modify_index();
         });
     e.read<JobVersionsRequest, JobVersionsResponse>(
         "Job.Versions",
         [](const auto& r) { return Endpoints::Keys{watch::group<Versions>(Versions::ByJob, key_of(r))}; },
-        job_versions);
+        [&e](const auto& r, const State& s, auto& out) {
+            return job_versions(r, s, e.redactor(r.query(), s), out);
+        });
     e.read<JobSubmissionRequest, JobSubmissionResponse>(
         {"Job.Submission", RunOn::CallerIfSmall},
         [](const auto& r) {
             return Endpoints::Keys{
                 watch::row<Submissions>(version_key(namespace_of(r.query()), r.job_id(), r.version()))};
         },
-        [&replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e, &replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            if (const auto job = s.job_version(namespace_of(r.query()), r.job_id(), r.version()))
+                DROVER_CHECK(e.redactor(r.query(), s).check_access(*job));
             const auto found = s.submission(namespace_of(r.query()), r.job_id(), r.version());
             if (found && source_bytes_max(replica.config) > 0) *out.mutable_submission() = *found;
             return s.table(TableId::Submissions);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The lists of the Job service.
 #include "model/status.h"
+#include "server-lite/auth/run_owner.h"
 #include "server-lite/diagnosis/job_blockers.h"
 #include "server-lite/diagnosis/job_diagnosis.h"
 #include "server-lite/diagnosis/job_health.h"
@@ -51,7 +52,7 @@ Status job_list(const cluster::ListRequest& request, const State& state, const L
         // In a list of all namespaces.
         if (!job->id().starts_with(query.prefix()) || !scope.includes(job->namespace_())) return true;
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
-            if (view == 0) return job;
+            if (view == 0) return visible_job(state, scope.caller(), job);
             return std::make_shared<model::JobListStub>(stub_of(state, *job));
         };
         if (page.accepts(seen, [&] { return fmt::format("{}.{}", job->namespace_(), job->id()); }))

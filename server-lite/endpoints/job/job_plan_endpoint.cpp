@@ -10,6 +10,7 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/enforce.h"
 #include "server-lite/admission/namespace_rules.h"
+#include "server-lite/admission/partitions.h"
 #include "server-lite/broker/queue_report.h"
 #include "server-lite/diagnosis/unmet.h"
 #include "server-lite/endpoints/common.h"
@@ -63,8 +64,9 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     auto copy = std::make_shared<State>(*replica.store.snapshot());
     Job job = request.job();
     cluster::JobPlanResponse response;
-    if (auto status = admit(replica, resolver, driver_configs, *copy, job, request.write(),
-                            request.config_places(), *response.mutable_warnings());
+    if (auto status =
+            admit(replica, resolver, driver_configs, *copy, job, request.write(), request.config_places(),
+                  {.takes_over = request.take_over()}, *response.mutable_warnings());
         !status)
         return done(std::move(status).error());
     const auto caller = resolver.resolve(*copy, request.write().auth_token());
@@ -135,7 +137,7 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     for (auto& created : *response.mutable_created_evals()) redactor.redact_nodes(created);
     if (request.explain()) explain_placements(*copy, redactor, decision.plan, response);
     if (request.diff()) {
-        *response.mutable_diff() = model::diff_jobs(existing.get(), &job, true);
+        *response.mutable_diff() = model::diff_jobs(redactor.visible(existing).get(), &job, true);
         model::annotate_diff(*response.mutable_diff(), response.annotations());
     }
     done(std::move(response));
@@ -151,6 +153,7 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     const auto payload = check_payload(*state, job);
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
+    const auto partition = admission::apply_partition(*state, job);
     model::canonicalize(job, defaults_of(replica.config, *state, job.namespace_()));
     model::set_default_gang_recovery(job, state->job(job.namespace_(), job.id()).get());
     note_unmet_requirements(*state, job,
@@ -160,6 +163,7 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     auto errors =
         model::validation_errors(job, {replica.config.job_max_priority(), replica.config.job_max_count()});
     if (auto sizes = model::check_field_sizes(job); !sizes) errors.push_back(sizes.error().message());
+    if (!partition) errors.push_back(partition.error().message());
     if (!payload) errors.push_back(payload.error().message());
     if (auto may = admission::admit_to_namespace(*state, job); !may) errors.push_back(may.error().message());
     if (errors.empty())

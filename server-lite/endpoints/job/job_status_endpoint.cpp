@@ -3,6 +3,7 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/job_statuses.pb.h"
+#include "server-lite/auth/run_owner.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/rpc/ordered_list.h"
 
@@ -116,7 +117,7 @@ Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& stat
         const auto its_token = [&] {
             return ties == 0 ? std::to_string(index) : fmt::format("{}.{}", index, ties);
         };
-        if (page.accepts([&](size_t) { return job; }, its_token))
+        if (page.accepts([&](size_t) { return visible_job(state, scope.caller(), job); }, its_token))
             fill_status_row(state, *job, *out.add_jobs());
         return !page.full();
     });

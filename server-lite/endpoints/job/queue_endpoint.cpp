@@ -19,6 +19,9 @@ void register_queue_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_
             *response.mutable_queue() =
                 report_queue(std::make_shared<const State>(state), evaluations->batch.entries(state), filter,
                              e.replica().runtime.unix_now());
+            auto& jobs = *response.mutable_queue()->mutable_jobs();
+            const auto is_omitted = [&](const auto& job) { return job.reason() == request.omit_reason(); };
+            jobs.erase(std::remove_if(jobs.begin(), jobs.end(), is_omitted), jobs.end());
             return {};
         });
 }

@@ -13,8 +13,10 @@
 #include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/job/node_sizes.h"
 #include "server-lite/endpoints/job/run_names.h"
 #include "server-lite/rpc/ordered_list.h"
+#include "server-lite/runs/recorded_indexes.h"
 #include "server-lite/runs/run_results.h"
 #include "server-lite/runs/runs.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
@@ -52,6 +54,7 @@ model::Run current_run(const State& state, const model::Job& job, bool details, 
     if (std::all_of(record->counts().begin(), record->counts().end(), agrees))
         recorded.mutable_indexes()->Swap(run.mutable_indexes());
     recorded.set_job_modify_index(job.job_modify_index());
+    if (details) expand_recorded_indexes(recorded);
     return recorded;
 }
 
@@ -67,12 +70,12 @@ Status check_is_run(const model::Job& job) {
 // The filters of a list request that jobs and records have in common.
 class RunFilter {
  public:
-    RunFilter(const cluster::RunListRequest& request, const ListFilter& scope, const std::string& caller)
+    RunFilter(const cluster::RunListRequest& request, const ListFilter& scope, Person caller)
         : request_(request),
           scope_(scope),
+          caller_(std::move(caller)),
           names_(items_of(request.names())),
           submitters_(items_of(request.submitters())) {
-        if (request.mine()) submitters_.insert(caller);
         for (const auto& text : items_of(request.numbers())) numbers_.insert(parse_uint(text).value_or(0));
     }
 
@@ -96,14 +99,16 @@ class RunFilter {
     template <class JobOrRecord>
     bool matches(const JobOrRecord& of, const std::string& id, uint64_t number, uint64_t taken) const {
         const auto next = numbers_.lower_bound(number);
+        const bool has_owner = request_.mine() ? owns(caller_, of) : submitters_.empty();
         return (numbers_.empty() || (number != 0 && next != numbers_.end() && *next < number + taken)) &&
                (names_.empty() || names_.contains(of.name())) &&
-               (submitters_.empty() || submitters_.contains(of.submitter())) &&
+               (has_owner || submitters_.contains(of.submitter())) &&
                id.starts_with(request_.query().prefix()) && scope_.includes(of.namespace_());
     }
 
     const cluster::RunListRequest& request_;
     const ListFilter& scope_;
+    const Person caller_;
     std::set<std::string> names_, submitters_;
     std::set<uint64_t> numbers_;
 };
@@ -124,6 +129,7 @@ Result<uint64_t> run_get(const cluster::RunGetRequest& request, const State& sta
     } else if (const auto record = latest_run_record(state, ns, id)) {
         *response.mutable_run() = *record;
         response.mutable_run()->set_archived(true);
+        if (!request.brief()) expand_recorded_indexes(*response.mutable_run());
     }
     if (request.brief() && response.has_run()) response.mutable_run()->clear_indexes();
     return index;
@@ -135,7 +141,7 @@ Status run_list(const cluster::RunListRequest& request, const State& state, cons
     const int64_t asked = request.query().per_page();
     const auto limit =
         static_cast<size_t>(asked > 0 ? std::min(asked, kRunsListedMax) : kRunsListedByDefault);
-    const RunFilter filter(request, scope, admission::submitter_of(state, scope.caller()));
+    const RunFilter filter(request, scope, person_of(state, scope.caller()));
     struct Entry {
         int64_t submit_time;
         JobPtr job;  // if there is no record yet
@@ -173,7 +179,11 @@ Status run_list(const cluster::RunListRequest& request, const State& state, cons
         }
         auto& run = *response.add_runs() =
             current ? current_run(state, *current, request.indexes(), now) : *record;
-        if (!request.indexes()) run.mutable_indexes()->DeleteSubrange(0, run.indexes_size());
+        if (request.indexes())
+            expand_recorded_indexes(run);
+        else
+            run.mutable_indexes()->DeleteSubrange(0, run.indexes_size());
+        run.clear_recorded_indexes();
         run.set_archived(archived);
     }
     return {};
@@ -284,32 +294,18 @@ Status select_requeued(const State& state, const model::Job& job, const RunContr
 }
 
 Status authorize_control(const State& state, const Caller& caller, const model::Job& job, bool only_own) {
-    if (only_own && !caller.rights.management() && !job.submitter().empty() &&
-        job.submitter() != admission::submitter_of(state, caller))
+    DROVER_CHECK(check_run_access(state, caller, job));  // the Authorizer does not know runs by number
+    const bool is_own = !job.submitter().empty() && owns(person_of(state, caller), job);
+    if (only_own && !caller.rights.management() && !job.submitter().empty() && !is_own)
         return make_error(Code::PermissionDenied, ErrorReason::NotRunOwner,
                           "Permission denied: run {:?} belongs to {:?}. Only `drover job` commands can "
                           "change it, and cancel and requeue need -force",
-                          job.id(), job.submitter());
+                          job.id(), owner_name(job));
     static const auto kSubmit = acl::RequiredCapability::parse("submit-job").value();
-    if (caller.rights.may(kSubmit, job.namespace_())) return {};
-    if (job.dispatched() && !job.submitter().empty() &&
-        job.submitter() == admission::submitter_of(state, caller))
-        return {};
+    if (caller.rights.may(kSubmit, job.namespace_()) || (job.dispatched() && is_own)) return {};
     return make_error(
         Code::PermissionDenied,
         "Permission denied: without submit-job, a token can control only the jobs that it dispatched");
-}
-
-// A retry keeps the tasks' users, so the advice for a submitted job ("remove the setting") does not apply.
-Status check_retry_user(const State& state, const Caller& caller, const model::Job& job) {
-    if (job.submitter().empty() || job.submitter() == admission::submitter_of(state, caller)) return {};
-    const auto allowed = admission::check_run_settings(state, caller, job);
-    if (allowed || allowed.error().code() != Code::PermissionDenied) return {};
-    return make_error(
-        Code::PermissionDenied, ErrorReason::NotRunOwner,
-        "Permission denied: run {0:?} belongs to {1:?}, and does not use this token's Unix user: "
-        "ask {1:?} to retry it, or submit the command yourself",
-        job.id(), job.submitter());
 }
 
 Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
@@ -343,8 +339,9 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
             ? calling_member(*state, *job, request.write().auth_token(), replica.runtime.unix_now())
             : nullptr;
     if (!own) DROVER_CHECK(authorize_control(*state, *caller, *job, request.only_own()));
-    const auto stopped_by = has(*state, Feature::StoppedBy) ? admission::submitter_of(*state, *caller) : "";
+    const auto stopped_by = has(*state, Feature::StoppedBy) ? person_of(*state, *caller).name : "";
     auto command = command_for(request.write());
+    if (!own) note_foreign_change(*state, *caller, *job, request.action(), command);
     if (action->second == RunControl::CANCEL && request.indexes().empty()) {
         auto& stop = *command.mutable_job_deregister();
         stop.set_namespace_(ns);
@@ -375,7 +372,6 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
         again.set_stop(false);
         if (!job->dispatched())
             DROVER_CHECK(may_mount(resolver, *state, request.write().auth_token(), again));
-        DROVER_CHECK(check_retry_user(*state, *caller, again));
         std::string warnings;
         DROVER_CHECK(admission::enforce(*state, {again, *caller, "register"}, warnings));
     }
@@ -418,6 +414,10 @@ void register_run_endpoints(Endpoints& e) {
         "Runs.List", {TableId::Jobs, TableId::Summaries, TableId::Runs},
         [&replica](const auto& request, const State& state, const ListFilter& scope, auto& out) {
             return run_list(request, state, scope, replica.runtime.unix_now(), out);
+        });
+    e.handle<cluster::NodeSizesRequest, cluster::NodeSizesResponse>(
+        {"Runs.NodeSizes", RunOn::ReadPool}, [&replica](const auto& request, const auto& done) {
+            done(node_sizes(replica.config, *replica.store.snapshot(), *request));
         });
     e.write<RunControlRequest, RunControlResponse>(
         "Runs.Control", bind_handler(control_run, replica, e.resolver()), controlled_at);

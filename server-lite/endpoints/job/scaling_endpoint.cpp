@@ -6,6 +6,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/auth/run_owner.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/outage_notes.h"
@@ -134,6 +135,7 @@ void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<cons
             !allowed)
             return done(std::move(allowed).error());
         warn_of_scaling(*state, upsert->job(), warnings);
+        note_foreign_change(*state, **caller, *job, "scale", command);
         event.set_count(request->count());
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);

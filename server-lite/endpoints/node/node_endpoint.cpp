@@ -12,6 +12,7 @@
 #include "server-lite/auth/node_tokens.h"
 #include "server-lite/broker/client_updates.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/job/node_sizes.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/endpoints/node/node_admission.h"
 #include "server-lite/endpoints/node/node_claim.h"
@@ -435,7 +436,10 @@ Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFi
             draining->set_drain(true);
             return draining;
         };
-        if (page.accepts(seen, [&] { return node->id(); })) *out.add_nodes() = stub_of(*node, r);
+        if (page.accepts(seen, [&] { return node->id(); })) {
+            auto& stub = *out.add_nodes() = stub_of(*node, r);
+            if (r.allocated()) *stub.mutable_allocated() = allocated_on(s, *node);
+        }
         return !page.full();
     };
     each_by_key(s.nodes, r.query().prefix(), r.query().next_token(), r.query().reverse(), add);

@@ -17,9 +17,6 @@ constexpr size_t kSkippedChangesMax = 100;
 constexpr std::string_view kSilentTopics[] = {"Operator",      "ACLToken",       "ACLPolicy",  "ACLRole",
                                               "ACLAuthMethod", "ACLBindingRule", "HostVolume", "CSIPlugin"};
 
-void set_payload(const model::Job& job, model::EventPayload& out) {
-    *out.mutable_job() = full_job(job);
-}
 void set_payload(const model::Evaluation& eval, model::EventPayload& out) {
     *out.mutable_evaluation() = eval;
 }
@@ -186,6 +183,8 @@ void append_event(const Change& change, const Subscription& subscription, const 
             event.set_index(change.index);
             if constexpr (std::is_same_v<T, Allocs>)
                 *event.mutable_payload()->mutable_allocation() = redactor.redact(spelled_alloc(row));
+            else if constexpr (std::is_same_v<T, Jobs>)
+                *event.mutable_payload()->mutable_job() = redactor.redact_job(full_job(row));
             else
                 set_payload(row, *event.mutable_payload());
             if constexpr (std::is_same_v<T, Jobs>) event.mutable_payload()->set_deleted(!after);

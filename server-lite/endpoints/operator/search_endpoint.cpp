@@ -6,6 +6,7 @@
 
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/auth/run_owner.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/state/csi_plugins.h"
@@ -252,8 +253,12 @@ void search_workloads(const State& s, Contexts& contexts, FuzzyMatcher& matcher)
     for (const auto part : kParts)
         if (contexts.in(part, jobs.permitted())) parts.insert(part);
     if (!parts.empty())
-        matcher.scan("jobs", s.jobs, in_namespaces(jobs),
-                     [&](const auto& job) { search_job(job, parts, matcher); });
+        matcher.scan("jobs", s.jobs, in_namespaces(jobs), [&](const auto& job) {
+            if (has_run_access(s, jobs.caller(), job)) return search_job(job, parts, matcher);
+            auto outline = job;
+            remove_private_parts(outline);
+            search_job(outline, parts, matcher);
+        });
     if (contexts.in("allocs", jobs.permitted()))
         matcher.scan(
             "allocs", s.allocs, [&](const auto& record) { return jobs.includes(record.brief.ns); },

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/reconcile/run_controls.h"
 
+#include "model/dependencies.h"
 #include "model/endings.h"
 #include "model/gangs.h"
 #include "model/interruption.h"
@@ -162,7 +163,8 @@ class IndexSelection {
         std::vector<int64_t> indexes;
         for (int64_t index = 0; index < group.count(); ++index) {
             if (placed_.contains({&group, index})) continue;
-            if (!is_closed(group, index) && !has_failed(group, index)) {
+            if (!is_closed(group, index) && !has_failed(group, index) &&
+                !model::awaits_counterpart(summary_, index)) {
                 if (!std::ranges::binary_search(controls(group).held(), index)) continue;
                 ++out_.held[group.name()];
             }

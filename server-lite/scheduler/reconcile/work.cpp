@@ -7,6 +7,7 @@
 #include "server-lite/scheduler/place/shortage.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/job_kind.h"
 
 namespace drover::server::detail {
 
@@ -26,6 +27,8 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     if (const auto* ns = work.state.namespaces.find(alloc.namespace_());
         ns && (*ns)->has_runs() && has(work.state, Feature::MappedUsers))
         for (auto& user : model::mapped_users(**ns, group)) alloc.add_mapped_users(std::move(user));
+    if (const auto* ns = work.state.namespaces.find(alloc.namespace_()); ns && is_run(*work.job))
+        alloc.set_user_namespaces((*ns)->runs().user_namespaces());
     *alloc.mutable_allocated_resources() = std::move(option.resources);
     *alloc.mutable_metrics() = std::move(metric);
     alloc.set_desired_status(std::string(model::kAllocDesiredRun));

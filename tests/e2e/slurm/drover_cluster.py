@@ -28,6 +28,12 @@ runs {{
     path      = "{software}"
     read_only = true
   }}
+  partition "debug" {{
+    nodes                = ["node2"]
+    max_time_limit       = "30m"
+    default_cpus_per_gpu = 3
+  }}
+  user_namespaces = true
   users = {{ {user} = "{uid}:{uid}" }}
 }}
 """

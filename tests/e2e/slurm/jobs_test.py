@@ -5,6 +5,7 @@ import os
 import re
 import signal
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -110,6 +111,43 @@ class Jobs(unittest.TestCase):
                       srun -J unread sh -c 'while echo line; do sleep 0.1; done' | head -1""")
         for name in ("terminated", "unread"):
             wait_for(name, lambda name=name: "CANCELLED" in self.shell(f"sacct -nX -o State --name {name}"))
+
+    def test_piped_input_outlives_the_agents_and_the_server(self) -> None:
+        script = """{ seq 200000; touch half; until [ -e go ]; do sleep 0.1; done; seq 200001 400000; } |
+                    srun sh -c 'touch started; cat' >copy; seq 400000 | cmp - copy"""
+        with ThreadPoolExecutor() as pool:
+            done = pool.submit(self.shell, script)
+            self.wait_for_files("started", "half")
+            agents = [self.cluster.server, *self.cluster.clients.values()]
+            for agent in agents:
+                agent.stop(signal.SIGKILL)
+            (self.directory / "go").touch()
+            for agent in agents:
+                agent.start(ready=False)
+            done.result()
+
+    def test_a_memory_kill_on_the_second_node_fails_the_job(self) -> None:
+        number = self.shell("sbatch --parsable -N2 --mem=64M --wrap 'srun -r1 -n1 tail /dev/zero | cat'")
+        self.assertEqual(self.shell(f"drover job wait {number} >/dev/null 2>&1 || sacct -nPX -j {number} -o State"),
+                         "OUT_OF_MEMORY")
+
+    def test_a_request_that_fits_no_node_gets_a_warning_and_a_reason(self) -> None:
+        for option, warning in (("-C typo", "typo"), ("-w node9", "node9"), ("-N9", "only 2 can hold it")):
+            output = self.shell(f"sbatch --parsable {option} --wrap true")
+            self.assertIn(warning, output)
+            number = output.split()[-1]
+            wait_for("the reason", lambda number=number: self.shell(f"squeue -h -j {number} -o %r") == "BadConstraints")
+            self.shell(f"scancel {number}")
+
+    def test_a_job_mounts_only_in_a_user_namespace_of_its_own(self) -> None:
+        mount = "mount -t tmpfs none /tmp"
+        self.assertEqual(self.shell(f"srun sh -c '! {mount} 2>/dev/null && unshare -Urm {mount} && echo yes'"), "yes")
+
+    def test_an_update_keeps_the_job_file(self) -> None:
+        number = self.shell("sbatch --parsable -H -t 5 --wrap true")
+        source = self.shell(f"""scontrol update job={number} TimeLimit=+5 Priority=20
+                                drover job inspect -hcl {number}; scancel {number}""")
+        self.assertRegex(source, r'(?s)\n  priority = 20\n.*\n    max_run_duration = "10m0s"\n')
 
     def test_a_forwarded_port(self) -> None:
         self.shell("drover submit -port 8888 sh -c 'exec python3 -m http.server -b 127.0.0.1 $PORT' &\n"

@@ -26,6 +26,7 @@ TaskPlugin=task/none
 SelectType=select/cons_tres
 SelectTypeParameters=CR_Core_Memory
 DefMemPerCPU=1000
+EnforcePartLimits=ALL
 GresTypes=gpu
 AccountingStorageType=accounting_storage/slurmdbd
 AccountingStorageEnforce=associations
@@ -54,7 +55,8 @@ class SlurmCluster(BatchCluster):
         self.daemon("slurmctld", "/usr/sbin/slurmctld", "-D", port=6817)
         for name, host in self.nodes.items():
             self.daemon(name, *host.enter, "/usr/sbin/slurmd", "-D")
-        wait_for("idle nodes", lambda: self.shell("sinfo -hN -o %t")[1] == "idle\n" * len(self.nodes), every=0.5)
+        idle = "idle\n" * len(self.nodes)
+        wait_for("idle nodes", lambda: self.shell("sinfo -hN -p primary -o %t")[1] == idle, every=0.5)
         self.output("sbatch --test-only --wrap true")
         self.callback(self.shell, f'scancel -u {USER}; while [ -n "$(squeue -h)" ]; do sleep 1; done')
 
@@ -63,6 +65,7 @@ class SlurmCluster(BatchCluster):
                         for name, features in FEATURES.items())
         # Slurm reserves the partition name "default".
         config = CONFIG.format(root=self.root) + self.settings + nodes + "PartitionName=primary Nodes=ALL Default=YES\n"
+        config += "PartitionName=debug Nodes=node2 MaxTime=30 DefCpuPerGPU=3\n"
         self.env["PARTITION"] = "primary"
         self.write("etc/slurm/slurm.conf", config)
         self.write("etc/slurm/slurmdbd.conf", ACCOUNTING + self.accounting_settings, 0o600)

@@ -2,6 +2,7 @@
 // The invariants that hold once all faults are repaired.
 #include <ranges>
 
+#include "model/dependencies.h"
 #include "proto/cluster/health.pb.h"
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/runs/run_results.h"
@@ -13,9 +14,14 @@ namespace drover::server::sim::generated {
 
 namespace {
 
+bool awaits_other_job(const State& state, const model::Job& job) {
+    return !dependency_hold(state, job).empty() ||
+           model::indexes_awaiting_counterparts(state.summaries.get(Jobs::key(job)).get()) > 0;
+}
+
 // Returns true if a service waits for an operator, or has tasks that keep failing.
 bool needs_operator(const State& state, const model::Job& job) {
-    if (!dependency_hold(state, job).empty() || version_kept_running(state, job)) return true;
+    if (awaits_other_job(state, job) || version_kept_running(state, job)) return true;
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (deployment && deployment->job_version() == job.version() &&
         deployment->status() != model::kDeploymentSuccessful) {
@@ -64,7 +70,7 @@ std::string shortfall_of_held_update(Cluster& cluster, const model::Job& job) {
     const auto versions = state->job_versions(job.namespace_(), job.id());
     const auto stable = std::ranges::find_if(versions, [](const JobPtr& one) { return one->stable(); });
     if (job.type() != model::kJobTypeService || stable == versions.end() ||
-        has_eval(*state, job, model::kEvalStatusBlocked) || !dependency_hold(*state, job).empty())
+        has_eval(*state, job, model::kEvalStatusBlocked) || awaits_other_job(*state, job))
         return "";
     for (const auto& group : job.task_groups()) {
         const auto* good = model::find_group(**stable, group.name());
@@ -95,8 +101,7 @@ bool is_excused(const State& state, const model::Job& job) {
     if (job.stop()) return false;
     if (has_eval(state, job, model::kEvalStatusBlocked)) return true;
     if (!model::runs_to_completion(job.type())) return needs_operator(state, job);
-    return has_held_work(state.summary(job.namespace_(), job.id()).get()) ||
-           !dependency_hold(state, job).empty();
+    return has_held_work(state.summary(job.namespace_(), job.id()).get()) || awaits_other_job(state, job);
 }
 
 // Returns true if the end of the allocation's `min_run_time` may still let a waiting job start.

@@ -175,6 +175,21 @@ const std::vector<std::vector<std::string_view>> kInterruptions = {
     {"power-off node", "wait s=40", "boot node"},
 };
 
+// Yet others chain ann's batch jobs, in a namespace with Unix users. A teammate and an operator edit them.
+const std::vector<JobFeature> kChainFeatures = {
+    {"b", "array=2|4 stagger=7|15", "gang"},
+    {"b", "needs=a needs-index=0|1 after=failure|any|start?"},
+    {"b", "needs=a paired after=any?"},
+    {"b", "needs=a after=start"},
+    {"b", "singleton"},
+    {"b", "begin=5|40"},
+};
+const std::vector<std::vector<std::string_view>> kEditsByOthers = {
+    {"edit job as=operator|tom priority=30|60"},
+    {"edit job as=operator|tom limit=300"},
+    {"edit job as=operator|tom tasks"},
+};
+
 bool uses_chips(const JobFeature& feature) {
     return feature.settings.starts_with("chip");
 }
@@ -203,6 +218,7 @@ class Generator {
         if (has_teams_) operations_.insert(operations_.end(), kTeamWork.begin(), kTeamWork.end());
         if (training_) operations_.insert(operations_.end(), kInterruptions.begin(), kInterruptions.end());
         if (training_) types_["a"] = 'b';
+        if (chained_) operations_.insert(operations_.end(), kEditsByOthers.begin(), kEditsByOthers.end());
         if (!crowded_) return;
         features_.push_back({"sbSB", "priority=20|50|80"});
         operations_.push_back({"stop job"});
@@ -218,6 +234,10 @@ class Generator {
         if (std::ranges::any_of(features_, uses_chips))
             scenario[0].settings.merge(choose("cluster chips").settings);
         if (has_teams_) add_teams(scenario);
+        if (chained_) {
+            scenario[0].settings.merge(choose("cluster people").settings);
+            scenario.push_back(choose("map-users"));
+        }
         if (routine_ && pick(3) == 0) {
             types_["migration"] = 'b';
             scenario.push_back(choose("run job=migration runs=4"));
@@ -332,6 +352,11 @@ class Generator {
             if (feature.types.find(type) != std::string::npos && !step.has(std::string(feature.excludes)) &&
                 pick(4) > 0)
                 step.settings.merge(choose(std::string("run ").append(feature.settings)).settings);
+        if (chained_) step.settings["by"] = "ann";
+        for (const auto& feature : kChainFeatures)
+            if (chained_ && type == 'b' && !step.has(std::string(feature.excludes)) &&
+                (&feature == &kChainFeatures.front() || pick(3) == 0))
+                step.settings.merge(choose(std::string("run ").append(feature.settings)).settings);
         if (step.has("canary")) step.settings.erase("gang");
         if (name == "a" || std::tolower(types_.at("a")) != 'b') step.settings.erase("needs");
         if (routine_ && name == "a" && type == 's' && types_.contains("migration"))
@@ -360,9 +385,9 @@ class Generator {
 
     const uint64_t seed_;
     std::mt19937_64 random_;
-    const bool has_teams_ = seed_ % 6 == 3;
-    const size_t nodes_ = 1 + pick(3), jobs_ = (has_teams_ ? 3 : 1) + pick(4);
-    const char usual_type_ = pick_type();
+    const bool has_teams_ = seed_ % 6 == 3, chained_ = seed_ % 12 == 7;
+    const size_t nodes_ = 1 + pick(3), jobs_ = (has_teams_ ? 3 : chained_ ? 2 : 1) + pick(4);
+    const char usual_type_ = chained_ ? 'b' : pick_type();
     const bool crowded_ = pick(3) == 0, hurried_ = pick(2) == 0;
     const bool routine_ = seed_ % 6 == 0;
     const bool training_ = seed_ % 12 == 5;

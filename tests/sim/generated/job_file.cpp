@@ -24,7 +24,12 @@ class JobFile {
         add("type", "type = '%'");
         add("priority", "priority = %");
         add("retention", "retention = '24h'");
-        add("needs", "dependency '%' { after = '" + step_.text("after") + "' }");
+        add("needs", "dependency '%' {; after = '" + step_.text("after") + "'");
+        if (step_.has("needs")) add("needs-index", "index = %");
+        if (step_.has("needs") && step_.has("array") && !step_.has("needs-index"))
+            add("paired", "paired = true");
+        add("needs", "}");
+        add("singleton", "name = 'same'; singleton = true");
         add("launch=periodic", "periodic {; crons = ['* * * * *']; prohibit_overlap = true; }");
         add("launch=dispatch", "parameterized {}");
         add("gang", step_.has("ends-with-leader") ? "gang 'ring' {; recovery = '%'; completion = 'leader'; }"

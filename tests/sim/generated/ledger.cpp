@@ -2,6 +2,7 @@
 #include "tests/sim/generated/ledger.h"
 
 #include "base/strings.h"
+#include "model/dependencies.h"
 #include "model/gangs.h"
 
 namespace drover::server::sim::generated {
@@ -227,12 +228,26 @@ void Ledger::check_admission(const Attempt& attempt) {
     for (const auto& dependency : job.dependencies()) {
         const auto& awaited = dependency.job_id();
         const auto succeeded = [&](const Attempt& other) {
-            return other.job_id == awaited && other.succeeded();
+            const bool has_counterpart = dependency.paired() && attempt.index < other.group().count();
+            const int64_t index = dependency.has_index() ? dependency.index() : attempt.index;
+            return other.job_id == awaited && other.succeeded() &&
+                   (other.index == index || !(has_counterpart || dependency.has_index()));
         };
         // A job that is scaled to 0 succeeds without running.
-        if (dependency.after() == "success" && !intents[awaited].repeat.granted_after(0))
+        // A retry of a paired index does not wait.
+        const bool was_retried = dependency.paired() && intent.reopen.granted_after(0);
+        if (dependency.after() == "success" && !intents[awaited].repeat.granted_after(0) && !was_retried)
             check("dependencies", count_attempts(succeeded) > 0, describe(attempt));
     }
+    if (!job.start_after().empty() && job.version() == 0)
+        check("start time", attempt.alloc->create_time() >= model::earliest_start(job), describe(attempt));
+    // An earlier run that is started again, or submitted anew, does not wait for later ones.
+    const auto is_earlier_namesake = [&](const Attempt& other) {
+        const auto& of = other.alloc->job();
+        return counts(other) && of.name() == job.name() && of.create_index() < job.create_index() &&
+               of.id() != job.id() && of.version() == 0 && !intents[of.id()].reopen.granted_after(0);
+    };
+    if (job.singleton()) check("singleton", count_attempts(is_earlier_namesake) == 0, describe(attempt));
     if (job.parent_id().empty() || job.dispatched() || intents[job.parent_id()].launched_by_hand) return;
     const auto siblings = count_attempts([&](const Attempt& other) {
         return counts(other) && other.job_id != job.id() && other.alloc->job().parent_id() == job.parent_id();

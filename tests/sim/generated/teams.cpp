@@ -52,6 +52,40 @@ void add_people(Cluster& cluster) {
     }
 }
 
+bool map_users(Cluster& cluster) {
+    cluster::PutPolicyRequest policy;
+    policy.mutable_policy()->set_name("team");
+    policy.mutable_policy()->set_rules(R"(namespace "default" { policy = "write" })");
+    cluster::PutTokenRequest token;
+    token.mutable_token()->set_name("tom");
+    token.mutable_token()->set_type("client");
+    token.mutable_token()->add_policies("team");
+    cluster::PutNamespaceRequest ns;
+    ns.mutable_namespace_()->set_name("default");
+    ns.mutable_namespace_()->mutable_runs()->mutable_users()->insert(
+        {{"ann", "2001:2001"}, {"tom", "2002:2002"}});
+    return cluster.call("Access.PutPolicy", policy) && cluster.call("Access.PutToken", token) &&
+           cluster.call("Namespaces.Put", ns);
+}
+
+bool edit_for_owner(Cluster& cluster, const std::string& person, model::Job changed) {
+    const auto before = changed;
+    cluster::JobRegisterRequest request;
+    for (auto& group : *changed.mutable_task_groups())
+        for (auto& task : *group.mutable_tasks()) task.clear_user();
+    *request.mutable_job() = std::move(changed);
+    request.mutable_write()->set_auth_token(secret_of(*cluster.state(), person));
+    const bool accepted = cluster.call("Job.Register", request);
+    const auto after = cluster.state()->job(before.namespace_(), before.id());
+    cluster.ledger.check(
+        "another person's edit keeps the owner",
+        !accepted || (after->submitter() == before.submitter() &&
+                      after->task_groups(0).tasks(0).user() == before.task_groups(0).tasks(0).user()),
+        before.id());
+    cluster.ledger.check("a teammate changes no run", !accepted || person != "tom", before.id());
+    return accepted;
+}
+
 bool add_team(Cluster& cluster, const Step& step) {
     const auto name = step.text("name", "red");
     cluster::PutQuotaRequest quota;

@@ -14,6 +14,11 @@ inline constexpr const char* kOperatorSecret = "00000000-0000-4000-8000-00000000
 // Gives a node its GPUs, and the driver of the teams' jobs. `settings` describes the cluster.
 void equip_node(model::Node& node, size_t number, const Step& settings);
 void add_people(Cluster& cluster);
+// Gives ann, and her teammate tom, Unix users in the namespace `default`. Only tom has no management token.
+bool map_users(Cluster& cluster);
+// Registers `changed` as `person`, without what admission added to the job, and checks that it stays its
+// owner's.
+bool edit_for_owner(Cluster& cluster, const std::string& person, model::Job changed);
 bool add_team(Cluster& cluster, const Step& step);
 
 // Returns the secret of the person's token, or the operator's.

@@ -71,6 +71,7 @@ bool User::perform(const Step& step) {
     if (step.verb != "revive-servers" && !step.has("node"))
         for (int i = 0; i < 60 && !cluster_.servers->state(); ++i) cluster_.wait(1);
     if (step.verb == "team") return add_team(cluster_, step);
+    if (step.verb == "map-users") return map_users(cluster_);
     if (step.has("node")) return change_node(step);
     if (!step.has("job")) return change_servers(step);
     const auto job = cluster_.state()->job(namespace_of(step.text("job")), step.text("job"));
@@ -151,6 +152,9 @@ std::optional<bool> User::change_job(const Step& step, const JobPtr& job) {
         set_release(parsed, ++releases_, false);
         parsed.set_namespace_(namespace_of(parsed.id()));
         parsed.set_submitter(step.text("by"));
+        if (step.has("begin"))
+            parsed.set_start_after(
+                format_rfc3339(cluster_.world.unix_now() + step.number("begin") * kSecond));
         if (job) intent.discard.grant(next_index());  // the earlier file may have had no sticky disk
         intent.launched_by_hand |= job != nullptr || intent.stop.granted_after(0);
         return submit(parsed);
@@ -158,6 +162,14 @@ std::optional<bool> User::change_job(const Step& step, const JobPtr& job) {
     if (step.verb == "edit" || step.verb == "start") {
         auto changed = edited(*job, step);
         if (step.has("tasks")) set_release(changed, ++releases_, step.has("broken"));
+        if (step.has("as")) {
+            // The ID of a run that has ended is free for anyone.
+            if (!is_run(*job) || has_ended(*cluster_.state(), *job) ||
+                job->task_groups(0).tasks(0).user().empty())
+                return false;
+            if (step.text("as") != "tom" && !step.has("tasks")) allow_update(*job, changed);
+            return edit_for_owner(cluster_, step.text("as"), changed);
+        }
         return (step.verb == "edit" || job->stop()) && submit(changed);
     }
     if (step.verb == "scale") {

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/submit/node_offer.h"
+
+#include "cli/framework/follow.h"
+#include "jobspec/job.h"
+
+namespace drover::cli {
+namespace {
+
+bool has_processors_for(const model::NodeSize& size, const RunSpec& spec) {
+    return size.cores() >= spec.cores && size.gpus() >= spec.gpus;
+}
+
+bool holds_run(const model::NodeSize& size, const RunSpec& spec) {
+    return has_processors_for(size, spec) && size.memory_mb() >= spec.memory_mb;
+}
+
+}  // namespace
+
+Result<NodeOffer> NodeOffer::read(api::Client& client, const model::Namespace& ns, RunSpec spec,
+                                  bool without_services) {
+    constexpr int64_t kAnyMemoryMb = 64;
+    spec.command = {"true"};
+    spec.session = false;
+    spec.gpus = std::min<int64_t>(spec.gpus, 1);
+    spec.memory_mb = kAnyMemoryMb;
+    DROVER_TRY(const auto job_file, run_job_file(spec, ns));
+    cluster::NodeSizesRequest request;
+    DROVER_CHECK(jobspec::parse_job({.text = job_file}, *request.mutable_job()).status());
+    request.set_without_services(without_services);
+    NodeOffer offer;
+    const auto sent = retry_while_unavailable(
+        [&] { return client.put_message("/v1/runs/node-sizes", request, offer.response_); });
+    // Older agents lack the route, and older servers the method.
+    if (!sent && sent.error().code() != Code::NotFound && sent.error().code() != Code::Unimplemented)
+        return sent.error();
+    return offer;
+}
+
+bool NodeOffer::servers_are_current() const {
+    return response_.current();
+}
+
+Status NodeOffer::require_current_servers(std::string_view what) const {
+    if (servers_are_current()) return {};
+    return make_error(Code::FailedPrecondition,
+                      "{} needs feature level 5: upgrade all servers, or use the CLI of their version", what);
+}
+
+int64_t NodeOffer::count_nodes(const std::function<bool(const model::NodeSize&)>& counts) const {
+    int64_t total = 0;
+    for (const auto& size : sizes()) total += counts(size) ? size.nodes() : 0;
+    return total;
+}
+
+int64_t NodeOffer::least_memory_mb(const RunSpec& spec) const {
+    int64_t least = 0;
+    for (const auto& size : sizes())
+        if (has_processors_for(size, spec) && (least == 0 || size.memory_mb() < least))
+            least = size.memory_mb();
+    return least;
+}
+
+std::string NodeOffer::obstacle(const RunSpec& spec) const {
+    if (!response_.unmet().empty()) return fmt::format("no node meets a requirement ({})", response_.unmet());
+    if (sizes().empty()) return servers_are_current() ? "its partition has no node" : "";
+    // A size's memory is only that of its smallest node, so it proves nothing.
+    const int64_t enough = count_nodes([&](const auto& size) { return has_processors_for(size, spec); });
+    if (enough == 0) return fmt::format("no suitable node has {} CPUs and {} GPUs", spec.cores, spec.gpus);
+    if (enough >= spec.nodes) return "";
+    return fmt::format("it needs {} nodes, but only {} can hold it", spec.nodes, enough);
+}
+
+bool NodeOffer::take_whole_nodes(RunSpec& spec) const {
+    // A run that requests no GPU leaves the nodes with GPUs alone if it can.
+    const auto rank = [&](const model::NodeSize& size) {
+        return std::tuple(spec.gpus > 0 || size.gpus() == 0, size.nodes(), size.cores(), size.gpus());
+    };
+    const model::NodeSize* best = nullptr;
+    for (const auto& size : sizes()) {
+        const auto is_as_large = [&](const model::NodeSize& other) {
+            return other.reservable_cores() == size.reservable_cores() && other.cores() >= size.cores() &&
+                   other.gpus() >= size.gpus() && other.memory_mb() >= size.memory_mb();
+        };
+        if (size.cores() > 0 && holds_run(size, spec) && count_nodes(is_as_large) >= spec.nodes &&
+            (best == nullptr || rank(size) > rank(*best)))
+            best = &size;
+    }
+    if (best == nullptr) return false;
+    spec.cores = best->cores();
+    spec.gpus = best->gpus();
+    if (spec.memory_mb == 0) spec.memory_mb = best->memory_mb();
+    spec.constraints.push_back({"attr.cpu.reservablecores", "=", std::to_string(best->reservable_cores())});
+    return true;
+}
+
+}  // namespace drover::cli
