@@ -3,6 +3,8 @@
 //   drover-init exec COMMAND...                   becomes a command with the task's private environment
 //   drover-init signal all|command|steps NUMBER   asks the running init to send a signal
 //   drover-init attach session                    connects its standard streams to the running init's session
+//   drover-init step NAME [terminal|pipes COMMAND...]   the same for a step's session, which it can create
+//   drover-init cancel NAME                             ends that step
 #include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
@@ -20,6 +22,7 @@
 #include "agent/init/processes.h"
 #include "agent/init/session.h"
 #include "agent/init/sockets.h"
+#include "agent/init/step_session.h"
 #include "base/fd.h"
 
 namespace drover::init {
@@ -47,8 +50,8 @@ class Init {
             ::mkdir(path, 0777);  // trusted path: created as the task
         open_streams(settings_);
         const auto session = settings_["session"];
-        if (session == "terminal") session_.emplace(Session::Kind::Terminal);
-        if (session == "pipes") session_.emplace(Session::Kind::Pipes);
+        if (session == "terminal") session_.emplace(Session::Kind::Terminal, kSessionSocket);
+        if (session == "pipes") session_.emplace(Session::Kind::Pipes, kSessionSocket);
         report();  // the command may look for this process at once
         if (session.empty()) start(argv);
         // The kernel drops a request that arrives before this process has blocked its signal.
@@ -88,6 +91,8 @@ class Init {
                    (!kill_at_ || (viewer.has_recent_contact() && Clock::now() < *kill_at_));
         };
         if (!session_) return;
+        // The run's record has the exit code too, so it is not worth waiting for an absent viewer.
+        if (session_->abandonment().has_recent_contact()) session_->announce_end(exit_code_.value_or(1));
         for (session_->transfer(); session_->has_undelivered_output() && may_wait();) await_event();
     }
 
@@ -105,8 +110,7 @@ class Init {
         int status = 0;
         pid_t pid = 0;
         while ((pid = ::waitpid(-1, &status, WNOHANG)) > 0)
-            if (pid == command_ && !exit_code_)
-                exit_code_ = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+            if (pid == command_ && !exit_code_) exit_code_ = exit_code_of(status);
         return pid == 0;
     }
 
@@ -226,11 +230,13 @@ int main(int argc, char** argv) {
         ::umask(static_cast<mode_t>(std::strtoul(settings["umask"].c_str(), nullptr, 8)));
     if (mode == "run") return Init(std::move(settings)).run(argv + 2);
     if (mode == "exec") exec_command(argv + 2);
-    if (mode == "attach") return relay_session();
+    if (mode == "attach") return relay_session(kSessionSocket);
+    if (mode == "step" && argc != 4) return attach_to_step(argv[2], argv + 3);
+    if (mode == "cancel") return cancel_step(argv[2]);
     if (mode == "signal" && argc == 4) return request_signal(argv[2], to_number(argv[3]));
     std::fputs(
         "usage: drover-init run COMMAND... | exec COMMAND... | signal all|command|steps NUMBER | attach "
-        "session\n",
+        "session | step NAME [terminal|pipes COMMAND...] | cancel NAME\n",
         stderr);
     return 2;
 }

@@ -2,6 +2,7 @@
 // The task's processes, and what they have used.
 #pragma once
 #include <sys/types.h>
+#include <sys/wait.h>
 
 #include <cstdint>
 #include <string>
@@ -20,6 +21,10 @@ std::vector<Process> task_processes();  // without this one
 void signal_all(int signal);
 // Returns true if the process does not catch, ignore, block or wait for the signal, although it could.
 bool is_unprepared_for(pid_t pid, int signal);
+
+inline int exit_code_of(int wait_status) {
+    return WIFSIGNALED(wait_status) ? 128 + WTERMSIG(wait_status) : WEXITSTATUS(wait_status);
+}
 
 struct Usage {
     int64_t memory_bytes = 0, cpu_ns = 0, memory_kills = 0;

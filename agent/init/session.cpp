@@ -18,10 +18,10 @@ namespace drover::init {
 
 using Type = SessionFrame::Type;
 
-Session::Session(Kind kind)
+Session::Session(Kind kind, const std::string& socket_file)
     : kind_(kind),
       id_(static_cast<uint64_t>(std::chrono::system_clock::now().time_since_epoch().count())),
-      listener_(listen_on(kSessionSocket)) {
+      listener_(listen_on(socket_file.c_str())) {
     if (!listener_) fail("cannot listen for the session's viewer");
     is_terminal() ? open_terminal() : open_pipes();
     for (const auto* own : {&input_, &output_, &error_}) ::fcntl(own->get(), F_SETFL, O_NONBLOCK);
@@ -62,9 +62,17 @@ void Session::close_command_ends() {
     for (auto& end : command_ends_) end.reset();
 }
 
+void Session::announce_end(int exit_code) {
+    is_ending_ = true;  // what a pipe holds may exceed the window
+    read_command(output_, Type::Output);
+    read_command(error_, Type::ErrorOutput);
+    is_ending_ = false;
+    link_.send(Type::Ending, std::to_string(exit_code));
+}
+
 // Output through pipes is data, so the command waits. Without a viewer, a terminal scrolls on.
 bool Session::takes_output() const {
-    return link_.unconfirmed_bytes() < SessionLink::kWindowBytes ||
+    return is_ending_ || link_.unconfirmed_bytes() < SessionLink::kWindowBytes ||
            (is_terminal() && !abandonment_.has_recent_contact());
 }
 

@@ -16,12 +16,14 @@ namespace drover::init {
 class Session {
  public:
     enum class Kind : uint8_t { Terminal, Pipes };
-    explicit Session(Kind kind);
+    Session(Kind kind, const std::string& socket_file);
 
     // Gives the forked command its standard streams and its process group.
     void enter();
     // Call it after the fork, so that the command's pipes can end.
     void close_command_ends();
+    // Sends the exit code, after all that the command has written.
+    void announce_end(int exit_code);
 
     void add_wait_entries(std::vector<pollfd>& entries) const;
     // Moves all data that can move without waiting.
@@ -52,7 +54,7 @@ class Session {
     std::deque<SessionFrame> unfed_;
     std::string unwritten_;
     Abandonment abandonment_;
-    bool has_had_viewer_ = false;
+    bool has_had_viewer_ = false, is_ending_ = false;
 };
 
 }  // namespace drover::init

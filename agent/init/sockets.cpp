@@ -61,8 +61,8 @@ UniqueFd connect_to(const char* file) {
     return open_socket(file, ::connect);
 }
 
-int relay_session() {
-    const auto socket = connect_to(kSessionSocket);
+int relay_session(const char* file) {
+    const auto socket = connect_to(file);
     if (!socket) fail("cannot attach to the session");
     ::fcntl(STDOUT_FILENO, F_SETFL, ::fcntl(STDOUT_FILENO, F_GETFL) | O_NONBLOCK);
     std::array directions = {Direction{STDIN_FILENO, socket.get(), ""},

@@ -9,7 +9,7 @@ namespace drover::init {
 UniqueFd listen_on(const char* file);
 UniqueFd connect_to(const char* file);
 
-// Copies between this process's standard streams and the init's session, until either ends.
-int relay_session();
+// Copies between this process's standard streams and a session, until either ends.
+int relay_session(const char* file);
 
 }  // namespace drover::init

@@ -159,6 +159,7 @@ target_link_libraries(drover_cli PUBLIC drover_cli_provision)
 # Submits a command as a batch job, and follows the output of runs.
 drover_room(NAME cli_submit ROOM cli PCH FULL
   SRCS
+    submit/exec_session.cpp
     submit/interrupt_handler.cpp
     submit/job_logs.cpp
     submit/log_copy.cpp
@@ -169,6 +170,7 @@ drover_room(NAME cli_submit ROOM cli PCH FULL
     submit/run_spec.cpp
     submit/run_submission.cpp
     submit/run_watcher.cpp
+    submit/session_viewer.cpp
     submit/submit_command.cpp
     submit/terminal_session.cpp
     submit/workspace.cpp
@@ -191,6 +193,7 @@ drover_room(NAME cli_slurm ROOM cli PCH FULL
     slurm/job_rows.cpp
     slurm/job_shape.cpp
     slurm/job_update.cpp
+    slurm/joined_step.cpp
     slurm/option_table.cpp
     slurm/options.cpp
     slurm/pmi_server.cpp

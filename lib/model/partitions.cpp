@@ -3,23 +3,61 @@
 
 #include <algorithm>
 
+#include "base/strings.h"
+
 namespace drover::model {
 
-const Partition* find_partition(const Namespace& ns, std::string_view name) {
-    const auto& all = ns.runs().partitions();
-    const auto found = std::ranges::find(all, name, &Partition::name);
-    return found == all.end() ? nullptr : &*found;
+namespace {
+
+bool has_whole_pool(const Partition& partition) {
+    return partition.nodes().empty() && partition.node_class().empty();
 }
 
-std::string pool_of(const Namespace& ns, const Partition* partition) {
-    if (partition != nullptr && !partition->node_pool().empty()) return partition->node_pool();
+// Returns false if no partition can describe the nodes of both.
+bool add_nodes_of(const Partition& other, Partition& into) {
+    if (has_whole_pool(into) || has_whole_pool(other)) {
+        into.clear_nodes();
+        into.clear_node_class();
+    } else if (into.nodes().empty() && other.nodes().empty()) {
+        into.set_node_class(into.node_class() + "," + other.node_class());
+    } else if (into.node_class().empty() && other.node_class().empty()) {
+        into.mutable_nodes()->MergeFrom(other.nodes());
+    } else {
+        return false;
+    }
+    return true;
+}
+
+}  // namespace
+
+std::optional<Partition> find_partition(const Namespace& ns, std::string_view names) {
+    const auto& all = ns.runs().partitions();
+    std::optional<Partition> joined;
+    for (const auto& name : split(names, ',')) {
+        const auto found = std::ranges::find(all, name, &Partition::name);
+        if (found == all.end()) return std::nullopt;
+        if (!joined) {
+            joined = *found;
+            continue;
+        }
+        if (found->priority() != joined->priority() || pool_of(ns, *found) != pool_of(ns, joined) ||
+            !add_nodes_of(*found, *joined))
+            return std::nullopt;
+        const int64_t limit = found->max_time_limit();
+        if (limit > 0 && (joined->max_time_limit() == 0 || limit < joined->max_time_limit()))
+            joined->set_max_time_limit(limit);
+    }
+    return joined;
+}
+
+std::string pool_of(const Namespace& ns, const std::optional<Partition>& partition) {
+    if (partition && !partition->node_pool().empty()) return partition->node_pool();
     const auto& usual = ns.node_pool_configuration().default_();
     return usual.empty() ? "default" : usual;
 }
 
 Partition run_limits_in(const Namespace& ns, std::string_view name) {
-    const auto* found = find_partition(ns, name);
-    const auto& own = found != nullptr ? *found : Partition::default_instance();
+    const auto own = find_partition(ns, name).value_or(Partition());
     const auto& runs = ns.runs();
     const auto either = [](int64_t first, int64_t second) { return first > 0 ? first : second; };
     const auto at_most = [](int64_t value, int64_t most) { return most > 0 ? std::min(value, most) : value; };

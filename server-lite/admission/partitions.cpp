@@ -94,15 +94,20 @@ Status validate_partitions(const model::NamespaceRuns& settings) {
 Status apply_partition(const State& state, model::Job& job) {
     const auto ns = state.namespaces.get(job.namespace_());
     if (job.partition().empty() || !ns) return {};
-    const auto* partition = model::find_partition(*ns, job.partition());
-    if (partition != nullptr && job.priority() == 0 && partition->priority() > 0)
+    const auto partition = model::find_partition(*ns, job.partition());
+    if (partition && job.priority() == 0 && partition->priority() > 0)
         job.set_priority(std::min(partition->priority(), priority_ceiling(*ns)));
     const auto stored = state.job(job.namespace_(), job.id());
     if (stored && stored->partition() == job.partition() && stored->status() != model::kJobStatusDead) {
         keep_partition(*stored, job);
         return {};
     }
-    if (partition == nullptr)
+    if (!partition && job.partition().contains(','))
+        return make_error(Code::InvalidArgument,
+                          "partition is {:?}, expected existing partitions with the same pool and priority, "
+                          "which select nodes in the same way",
+                          job.partition());
+    if (!partition)
         return make_error(
             Code::InvalidArgument, "namespace {:?} has no partition {:?}; it has: [{}]", ns->name(),
             job.partition(),

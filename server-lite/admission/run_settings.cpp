@@ -46,10 +46,11 @@ Status validate_shared_path(const std::string& path) {
     return {};
 }
 
-Status check_time_limits(const model::Namespace& ns, const model::Job& job) {
-    const int64_t most = model::run_limits_in(ns, job.partition()).max_time_limit();
+// Without `partition`, only the namespace's limit applies.
+Status check_time_limits(const model::Namespace& ns, const model::Job& job, const std::string& partition) {
+    const int64_t most = model::run_limits_in(ns, partition).max_time_limit();
     const auto limited = most == ns.runs().max_time_limit() ? fmt::format("namespace {:?}", ns.name())
-                                                            : fmt::format("partition {:?}", job.partition());
+                                                            : fmt::format("partition {:?}", partition);
     if (most == 0 || !model::runs_to_completion(job.type())) return {};
     for (const auto& group : job.task_groups())
         if (group.max_run_duration() > most)
@@ -158,6 +159,16 @@ bool runs_the_same(model::Job before, model::Job after) {
     return !model::spec_changed(before, after);
 }
 
+// An operator may have extended the run beyond its partition's limit. That does not cover other work.
+bool keeps_granted_time(const State& state, const model::Job& job) {
+    const auto stored = job.partition().empty() ? nullptr : state.job(job.namespace_(), job.id());
+    const auto is_no_longer = [](const model::TaskGroup& now, const model::TaskGroup& before) {
+        return now.max_run_duration() <= before.max_run_duration();
+    };
+    return stored && !has_ended(state, *stored) && runs_the_same(*stored, job) &&
+           std::ranges::equal(job.task_groups(), stored->task_groups(), is_no_longer);
+}
+
 // A job that was read from the API names the Unix user that admission gave it.
 void drop_owners_user(const State& state, const model::Job& stored, model::Job& job) {
     const auto ns = state.namespaces.get(stored.namespace_());
@@ -261,7 +272,11 @@ void apply_run_settings(const State& state, const Caller& caller, model::Job& jo
 Status check_run_settings(const State& state, const Caller& caller, const model::Job& job) {
     const auto ns = state.namespaces.get(job.namespace_());
     if (!ns || !ns->has_runs()) return {};
-    DROVER_CHECK(check_time_limits(*ns, job));
+    const auto person = person_of(state, caller);
+    const bool acts_for_owner =
+        caller.rights.management() && is_run(job) && !job.submitter().empty() && !owns(person, job);
+    const bool may_exceed_partition = acts_for_owner || keeps_granted_time(state, job);
+    DROVER_CHECK(check_time_limits(*ns, job, may_exceed_partition ? "" : job.partition()));
     // Scaling adds no default, because that would change the running allocations.
     if (ns->runs().max_time_limit() > 0 && model::runs_to_completion(job.type()))
         for (const auto& group : job.task_groups())
@@ -271,15 +286,12 @@ Status check_run_settings(const State& state, const Caller& caller, const model:
                     "group {:?} has no time limit, but namespace {:?} requires one: submit the job "
                     "again",
                     group.name(), ns->name());
-    const auto person = person_of(state, caller);
-    const bool acts_for_owner =
-        caller.rights.management() && is_run(job) && !job.submitter().empty() && !owns(person, job);
     return acts_for_owner ? Status() : check_users(*ns, person.name, caller.rights.management(), job);
 }
 
 Status recheck_run_settings(const State& state, const model::Namespace& ns, const model::Job& job) {
     if (!ns.has_runs()) return {};
-    DROVER_CHECK(check_time_limits(ns, job));
+    DROVER_CHECK(check_time_limits(ns, job, keeps_granted_time(state, job) ? "" : job.partition()));
     if (job.nomad_token_id().empty() && job.submitter().empty()) return {};  // submitted without ACLs
     const auto token = state.access_tokens.get(job.nomad_token_id());
     const auto& name = job.submitter().empty() && token ? token->name() : job.submitter();

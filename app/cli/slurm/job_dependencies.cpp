@@ -47,13 +47,27 @@ Status add_typed_dependency(const std::string& type, const std::string& id, JobR
     return {};
 }
 
+// Below feature level 5, the job waits for the namesakes that exist now, so simultaneous ones can overlap.
+Status add_singleton(JobRequest& job) {
+    job.spec.singleton = job.offer.servers_are_current();
+    if (job.spec.singleton) return {};
+    DROVER_TRY(const auto runs, list_runs(job.client, {{"mine", "true"}, {"unfinished", "true"}}));
+    for (const auto& run : runs) {
+        if (run.name() != job.spec.name) continue;
+        model::JobDependency dependency;
+        dependency.set_job_id(run.job_id());
+        dependency.set_after("any");
+        add_dependency(std::move(dependency), job.spec);
+    }
+    return {};
+}
+
 }  // namespace
 
 Status read_dependencies(const Options& options, JobRequest& job) {
     for (const auto& item : options.list("dependency")) {
         if (item == "singleton") {
-            DROVER_CHECK(job.offer.require_current_servers(item));
-            job.spec.singleton = true;
+            DROVER_CHECK(add_singleton(job));
             continue;
         }
         if (!RE2::FullMatch(item, R"(\d+|after(|ok|notok|any|corr)(:\d+(_\d+|_\*)?)+)"))

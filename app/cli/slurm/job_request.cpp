@@ -55,18 +55,35 @@ const std::string& partition_name(const RunSpec& spec) {
     return spec.partition.empty() ? spec.pool : spec.partition;
 }
 
+// Uses all of the named partitions that allow the job's time limit and can be combined with the first.
+void read_partitions(const Call& call, JobRequest& job) {
+    auto& spec = job.spec;
+    auto names = call.options.list("partition");
+    const auto is_too_short = [&](const std::string& name, int64_t limit) {
+        const int64_t most = model::run_limits_in(job.ns, name).max_time_limit();
+        return most > 0 && (limit == 0 || limit > most);
+    };
+    const auto first = std::ranges::find_if(names, [&](const std::string& name) {
+        return spec.time_limit_ns == 0 || !is_too_short(name, spec.time_limit_ns);
+    });
+    choose_partition(job.ns, first != names.end() ? *first : names.empty() ? "" : names[0], spec);
+    if (spec.pool.empty()) spec.pool = model::pool_of(job.ns);
+    std::erase(names, partition_name(spec));
+    const int64_t limit = effective_time_limit(spec, job.ns);
+    for (const auto& name : names)
+        if (is_too_short(name, limit))
+            call.warn(fmt::format("partition {} is not used, because its time limit is too short.", name));
+        else if (const auto joined = spec.partition + "," + name; model::find_partition(job.ns, joined))
+            spec.partition = joined;
+        else
+            call.warn(fmt::format("partition {} is not used, because it cannot be combined with {}.", name,
+                                  partition_name(spec)));
+}
+
 Status read_placement(const Call& call, JobRequest& job) {
     auto& spec = job.spec;
     const auto& options = call.options;
-    const auto names = options.list("partition");
-    const auto allows_time = [&](const std::string& name) {
-        const int64_t most = model::run_limits_in(job.ns, name).max_time_limit();
-        return most == 0 || spec.time_limit_ns <= most;
-    };
-    const auto suitable = std::ranges::find_if(names, allows_time);
-    choose_partition(job.ns, suitable != names.end() ? *suitable : names.empty() ? "" : names[0], spec);
-    if (spec.pool.empty()) spec.pool = model::pool_of(job.ns, nullptr);
-    if (names.size() > 1) call.warn(fmt::format("only one partition, {}, is used.", partition_name(spec)));
+    read_partitions(call, job);
     DROVER_TRY(const auto listed, expand_host_list(options.text("nodelist")));
     if (!listed.empty())
         spec.constraints.push_back({"node.unique.name", "set_contains_any", join(listed, ",")});

@@ -5,12 +5,10 @@
 #include <numeric>
 
 #include "base/strings.h"
-#include "cli/framework/support.h"
 #include "cli/slurm/job_request.h"
 #include "cli/slurm/job_shape.h"
 #include "cli/submit/run_gpus.h"
 #include "model/partitions.h"
-#include "proto/model/node.pb.h"
 
 namespace drover::cli::slurm {
 namespace {
@@ -87,19 +85,12 @@ void describe_shape(const Options& options, const JobShape& shape, RunSpec& spec
 }
 
 // Refuses a resource that only Slurm sites have, such as lscratch, for which the job would wait for ever.
-Status check_generic_resources(const Options& options, JobRequest& job) {
-    if (job.spec.devices.empty()) return {};
-    const auto nodes = get_list<model::NodeListStub>(job.client, "/v1/nodes", {{"resources", "true"}});
-    if (!nodes) return {};
-    std::set<std::string> types;
-    for (const auto& node : *nodes)
-        for (const auto& group : node.node_resources().devices()) types.insert(group.type());
+Status check_generic_resources(const Options& options, const JobRequest& job) {
+    const auto types = job.offer.device_types();
     for (const auto& device : job.spec.devices)
-        if (!types.contains(device.name))
-            return options.invalid(
-                "gres",
-                fmt::format("a device type of this cluster: {}",
-                            types.empty() ? "there is none" : join({types.begin(), types.end()}, ", ")));
+        if (types && !std::ranges::contains(*types, device.name))
+            return options.invalid("gres", fmt::format("a device type of this cluster: {}",
+                                                       types->empty() ? "there is none" : join(*types, ", ")));
     return {};
 }
 
@@ -116,9 +107,9 @@ Status read_resources(const Call& call, JobRequest& job) {
     spec.gpus = std::max({counts.gpus, counts.gpus_per_node, counts.gpus_per_task, counts.tasks_per_gpu});
     for (const auto& other : counts.other_devices)
         spec.devices.push_back({other.type, other.model, other.count});
-    DROVER_CHECK(check_generic_resources(options, job));
     DROVER_TRY(job.offer,
                NodeOffer::read(job.client, job.ns, spec, spec.whole_nodes || wants_all_memory(options)));
+    DROVER_CHECK(check_generic_resources(options, job));
 
     DROVER_TRY(auto shape, shape_job(counts, single_nodes(job.offer)));
     if (options.count("nodes").value_or(0) > counts.nodes)
@@ -135,7 +126,7 @@ Status read_resources(const Call& call, JobRequest& job) {
     DROVER_CHECK(size_nodes(call, job, shape.node));
     if (const auto obstacle = job.offer.obstacle(spec); !obstacle.empty())
         call.warn(fmt::format("the job waits until nodes are added or changed: {}.", obstacle));
-    require_compute_cards(job.client, job.ns, spec);
+    require_compute_cards(job.offer, spec);
     spec.disk_mb = parse_size_mb(options.text("tmp", "0"));
     if (spec.disk_mb == 0 && options.text("tmp", "0") != "0")
         return options.invalid("tmp", "a size such as 20G");

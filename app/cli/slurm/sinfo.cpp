@@ -193,13 +193,13 @@ NodeFields node_fields(const model::NodeListStub& node) {
 std::vector<std::string> partitions_of(const model::NodeListStub& node, const model::Namespace& ns) {
     std::vector<std::string> names;
     for (const auto& one : ns.runs().partitions()) {
-        const auto pool = model::pool_of(ns, &one);
+        const auto pool = model::pool_of(ns, one);
         if ((pool == "all" || pool == node.node_pool()) &&
             (one.node_class().empty() || one.node_class() == node.node_class()) &&
             (one.nodes().empty() || std::ranges::contains(one.nodes(), node.name())))
             names.push_back(one.name());
     }
-    if (model::find_partition(ns, node.node_pool()) == nullptr) names.push_back(node.node_pool());
+    if (!model::find_partition(ns, node.node_pool())) names.push_back(node.node_pool());
     return names;
 }
 
@@ -207,7 +207,7 @@ NodeFields partition_fields(const std::string& name, const model::Namespace& ns)
     const auto limit = [](int64_t ns_max) { return ns_max == 0 ? "infinite" : slurm_duration(ns_max, true); };
     const auto limits = model::run_limits_in(ns, name);
     const auto& usual = ns.runs().default_partition();
-    return {{"P", name == (usual.empty() ? model::pool_of(ns, nullptr) : usual) ? name + "*" : name},
+    return {{"P", name == (usual.empty() ? model::pool_of(ns) : usual) ? name + "*" : name},
             {"R", name},
             {"l", limit(limits.max_time_limit())},
             {"L", limit(limits.default_time_limit())}};

@@ -6,12 +6,12 @@
 
 #include <filesystem>
 
-#include "cli/alloc/alloc_exec.h"
 #include "cli/framework/own_task.h"
 #include "cli/job/run_ref.h"
 #include "cli/slurm/job_fields.h"
 #include "cli/slurm/job_request.h"
 #include "cli/slurm/job_rows.h"
+#include "cli/slurm/joined_step.h"
 #include "cli/slurm/step.h"
 #include "cli/submit/run_submission.h"
 #include "cli/submit/workspace.h"
@@ -41,18 +41,16 @@ Result<int> join_job(Call& call) {
         return call.options.invalid("jobid",
                                     "a job from sbatch or srun. For others, use: drover alloc exec -job RUN");
     const auto listed = std::ranges::find(rows[0].nodes, call.options.text("nodelist"));
-    ports::ExecRequest request;
-    request.alloc_id = rows[0].alloc_ids.at(
+    JoinedStep step;
+    step.alloc_id = rows[0].alloc_ids.at(
         listed == rows[0].nodes.end() ? 0 : static_cast<size_t>(listed - rows[0].nodes.begin()));
-    request.task = kRunTask;
-    request.tty = call.options.has("pty");
-    request.command =
+    step.tty = call.options.has("pty");
+    step.command =
         inner_command(call, {"nodes", "ntasks", "ntasks-per-node", "cpus-per-task", "nodelist", "exclude",
                              "relative", "overlap", "overcommit", "gres", "gpus", "gpus-per-node",
                              "gpus-per-task", "ntasks-per-gpu", "gpu-bind", "chdir", "export", "time"});
-    request.command.insert(request.command.begin(), {"/bin/sh", "-c", kWithRunEnvironment, "sh"});
     DROVER_TRY(auto client, connect_to(rows[0].run->namespace_()));
-    return exec_with_streams(client, request, call.io, request.tty ? std::optional('~') : std::nullopt);
+    return run_joined_step(call.io, client, step);
 }
 
 // A terminal or /dev/null does not count, so that the command can outlive this process.
@@ -72,8 +70,8 @@ Result<int> submit_attached(Call& call, const std::string& name, bool is_step) {
     spec.command = is_step && spec.image.empty() ? inner_command(call, {"relative"}) : call.args;
     spec.tty = is_step ? call.options.has("pty") : call.io.in_is_terminal && call.io.out_is_terminal;
     spec.session = spec.tty || (!call.options.has("input") && has_piped_input());
-    if (spec.session) DROVER_CHECK(job.offer.require_current_servers("a terminal or piped input"));
-    InterruptHandler interrupt(call.io, job.client, spec.id, InterruptHandler::OnTermination::Cancel);
+    spec.session_through_exec = spec.session && !job.offer.servers_are_current();
+    InterruptHandler interrupt(call.io, job.client, InterruptHandler::run(spec.id), InterruptHandler::OnTermination::Cancel);
     const auto registered = register_run(call.io, job.client, spec, job.ns);
     interrupt.set_registered(registered.has_value());
     if (!registered) return registered.error();

@@ -26,9 +26,14 @@ void unblock(int signal_number) {
 
 }  // namespace
 
-InterruptHandler::InterruptHandler(const Streams& io, const api::Client& client, std::string job_id,
+InterruptHandler::Target InterruptHandler::run(const std::string& job_id) {
+    return {job_id, [job_id](api::Client& client) { return cancel_submitted_run(client, job_id); },
+            "Try: drover job cancel " + job_id};
+}
+
+InterruptHandler::InterruptHandler(const Streams& io, const api::Client& client, Target target,
                                    OnTermination on_termination)
-    : io_(io), client_(attached_client(client)), job_id_(std::move(job_id)) {
+    : io_(io), client_(attached_client(client)), target_(std::move(target)) {
     sigemptyset(&signals_);
     if (!is_ignored(SIGINT)) sigaddset(&signals_, SIGINT);
     if (on_termination == OnTermination::Cancel && !is_ignored(SIGTERM)) sigaddset(&signals_, SIGTERM);
@@ -70,12 +75,12 @@ void InterruptHandler::handle(std::future<bool>& registered) {
     ::sigwait(&signals_, &received_);
     unblock(SIGINT);  // SIGTERM stays blocked, because timeout(1) sends it twice
     print_run_note(io_,
-                   fmt::format("Cancelling {}{}", job_id_,
+                   fmt::format("Cancelling {}{}", target_.name,
                                received_ == SIGINT ? "; press Ctrl-C again to leave without waiting" : ""));
-    if (const auto sent = registered.get() ? cancel_submitted_run(client_, job_id_) : Status(); !sent) {
+    if (const auto sent = registered.get() ? target_.cancel(client_) : Status(); !sent) {
         print_run_note(io_,
-                       fmt::format("The run was not cancelled: {}. Try: drover job cancel {}",
-                                   plain_error(sent.error(), "submit-job").message(), job_id_),
+                       fmt::format("It was not cancelled: {}. {}",
+                                   plain_error(sent.error(), "submit-job").message(), target_.advice),
                        &sent.error());
         unblock(received_);
         static_cast<void>(::raise(received_));

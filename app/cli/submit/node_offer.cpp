@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/submit/node_offer.h"
 
+#include <re2/re2.h>
+
+#include "base/strings.h"
 #include "cli/framework/follow.h"
+#include "cli/framework/support.h"
 #include "jobspec/job.h"
+#include "model/partitions.h"
 
 namespace drover::cli {
 namespace {
@@ -13,6 +18,16 @@ bool has_processors_for(const model::NodeSize& size, const RunSpec& spec) {
 
 bool holds_run(const model::NodeSize& size, const RunSpec& spec) {
     return has_processors_for(size, spec) && size.memory_mb() >= spec.memory_mb;
+}
+
+// Names the constraints that the CLI and partitions write as their users know them.
+std::string describe_unmet(const std::string& requirement) {
+    std::string attribute, names;
+    if (!RE2::FullMatch(requirement, R"(\$\{(node\.unique\.name|meta\.features)\} set_contains(?:_any)? (.*))",
+                        &attribute, &names))
+        return fmt::format("no node meets a requirement ({})", requirement);
+    return attribute == "meta.features" ? "no node has the features " + names
+                                        : "no suitable node is named " + replace_all(names, ",", " or ");
 }
 
 }  // namespace
@@ -34,7 +49,29 @@ Result<NodeOffer> NodeOffer::read(api::Client& client, const model::Namespace& n
     // Older agents lack the route, and older servers the method.
     if (!sent && sent.error().code() != Code::NotFound && sent.error().code() != Code::Unimplemented)
         return sent.error();
+    offer.knows_devices_ = sent && (!offer.sizes().empty() || !offer.response_.unmet().empty());
+    if (!sent && (spec.gpus > 0 || !spec.devices.empty()))
+        offer.read_devices_of_nodes(client, spec.pool.empty() ? model::pool_of(ns) : spec.pool);
     return offer;
+}
+
+// Stands in for the answer of older servers, if the token may list nodes.
+void NodeOffer::read_devices_of_nodes(api::Client& client, const std::string& pool) {
+    const auto nodes = get_list<model::NodeListStub>(client, "/v1/nodes", {{"resources", "true"}});
+    knows_devices_ = nodes.has_value();
+    if (!nodes) return;
+    for (const auto& node : *nodes)
+        for (const auto& group : node.node_resources().devices()) {
+            if (!std::ranges::contains(response_.device_types(), group.type()))
+                response_.add_device_types(group.type());
+            if (node.status() == "ready" && (pool == "all" || node.node_pool() == pool))
+                *response_.add_devices() = group;
+        }
+}
+
+std::optional<std::vector<std::string>> NodeOffer::device_types() const {
+    if (!knows_devices_) return std::nullopt;
+    return std::vector(response_.device_types().begin(), response_.device_types().end());
 }
 
 bool NodeOffer::servers_are_current() const {
@@ -44,7 +81,7 @@ bool NodeOffer::servers_are_current() const {
 Status NodeOffer::require_current_servers(std::string_view what) const {
     if (servers_are_current()) return {};
     return make_error(Code::FailedPrecondition,
-                      "{} needs feature level 5: upgrade all servers, or use the CLI of their version", what);
+                      "{} needs feature level 5: upgrade all servers, and remove hold_feature_level", what);
 }
 
 int64_t NodeOffer::count_nodes(const std::function<bool(const model::NodeSize&)>& counts) const {
@@ -62,7 +99,7 @@ int64_t NodeOffer::least_memory_mb(const RunSpec& spec) const {
 }
 
 std::string NodeOffer::obstacle(const RunSpec& spec) const {
-    if (!response_.unmet().empty()) return fmt::format("no node meets a requirement ({})", response_.unmet());
+    if (!response_.unmet().empty()) return describe_unmet(response_.unmet());
     if (sizes().empty()) return servers_are_current() ? "its partition has no node" : "";
     // A size's memory is only that of its smallest node, so it proves nothing.
     const int64_t enough = count_nodes([&](const auto& size) { return has_processors_for(size, spec); });

@@ -19,6 +19,9 @@ class NodeOffer {
     Status require_current_servers(std::string_view what) const;
 
     const auto& sizes() const { return response_.sizes(); }
+    const auto& devices() const { return response_.devices(); }
+    // Returns nothing if they are unknown.
+    std::optional<std::vector<std::string>> device_types() const;
     // Returns the least memory of the nodes that have the run's cores and GPUs, or 0 if none does.
     int64_t least_memory_mb(const RunSpec& spec) const;
     // Returns why the nodes of today can never run it, or an empty string.
@@ -28,9 +31,11 @@ class NodeOffer {
     bool take_whole_nodes(RunSpec& spec) const;
 
  private:
+    void read_devices_of_nodes(api::Client& client, const std::string& pool);
     int64_t count_nodes(const std::function<bool(const model::NodeSize&)>& counts) const;
 
     cluster::NodeSizesResponse response_;
+    bool knows_devices_ = false;
 };
 
 }  // namespace drover::cli

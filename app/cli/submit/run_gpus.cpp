@@ -4,7 +4,6 @@
 #include <re2/re2.h>
 
 #include "base/strings.h"
-#include "cli/framework/support.h"
 #include "model/device_model.h"
 
 namespace drover::cli {
@@ -40,27 +39,17 @@ std::string gpu_indexes(int64_t count) {
     return list;
 }
 
-void require_compute_cards(api::Client& client, const model::Namespace& ns, RunSpec& spec) {
+void require_compute_cards(const NodeOffer& offer, RunSpec& spec) {
     constexpr int64_t kDisplayCardMbMax = 2048;
-    if (spec.gpus == 0 && spec.devices.empty()) return;
-    const auto nodes = get_list<model::NodeListStub>(client, "/v1/nodes", {{"resources", "true"}});
-    if (!nodes) return;
-    const auto& pool = spec.pool.empty() ? ns.node_pool_configuration().default_() : spec.pool;
     bool has_small = false, has_large = false;
-    for (const auto& node : *nodes) {
-        if (node.status() != "ready" ||
-            (pool != "all" && node.node_pool() != (pool.empty() ? "default" : pool)))
+    for (const auto& group : offer.devices()) {
+        const auto& attributes = group.attributes();
+        const int64_t memory_mb = attributes.contains("memory") ? attributes.at("memory").int_() : 0;
+        for (auto& device : spec.devices) device.whole = device.whole || is_whole_match(device, group);
+        if (spec.gpus == 0 || !is_whole_match(gpu_request(spec), group) || memory_mb < least_gpu_memory_mb(spec))
             continue;
-        for (const auto& group : node.node_resources().devices()) {
-            const auto& attributes = group.attributes();
-            const int64_t memory_mb = attributes.contains("memory") ? attributes.at("memory").int_() : 0;
-            for (auto& device : spec.devices) device.whole = device.whole || is_whole_match(device, group);
-            if (spec.gpus == 0 || !is_whole_match(gpu_request(spec), group) ||
-                memory_mb < least_gpu_memory_mb(spec))
-                continue;
-            spec.whole_gpus = true;
-            if (memory_mb > 0) (memory_mb <= kDisplayCardMbMax ? has_small : has_large) = true;
-        }
+        spec.whole_gpus = true;
+        if (memory_mb > 0) (memory_mb <= kDisplayCardMbMax ? has_small : has_large) = true;
     }
     if (has_small && has_large && spec.gpu_memory_mb == 0) spec.gpu_memory_mb = kDisplayCardMbMax + 256;
 }

@@ -3,6 +3,7 @@
 // interpolation, so it is escaped for both.
 #include <unistd.h>
 #include "base/strings.h"
+#include "cli/submit/exec_session.h"
 #include "cli/submit/run_gpus.h"
 #include "cli/submit/run_spec.h"
 #include "hcl/formatter.h"
@@ -39,7 +40,7 @@ bool may_use_host_network(const model::Namespace& ns) {
 }
 
 std::string run_config_block(const RunSpec& spec, const model::Namespace& ns) {
-    auto command = spec.command;
+    auto command = spec.session_through_exec ? session_keeper_command() : spec.command;
     if (spec.init.steps() && spec.nodes > 0) command.insert(command.begin(), {"srun", kGangMemberOption});
     std::string out;
     if (spec.slurm_defaults && !spec.on_host) out += "readonly_rootfs = true\n";
@@ -151,7 +152,7 @@ std::string run_init_block(const RunSpec& spec) {
     add("error", init.error());
     add("umask", init.umask());
     add("warn", init.warn());
-    if (spec.session) add("session", spec.tty ? "terminal" : "pipes");
+    if (spec.session && !spec.session_through_exec) add("session", spec.tty ? "terminal" : "pipes");
     if (init.append()) out += "append = true\n";
     if (init.steps()) out += "steps = true\n";
     return out.empty() && spec.for_older_servers ? "" : hcl_block("init", out);

@@ -282,9 +282,9 @@ int64_t default_memory_mb(const model::Partition& limits, int64_t gpus, int64_t 
 
 void choose_partition(const model::Namespace& ns, std::string name, RunSpec& spec) {
     if (name.empty()) name = ns.runs().default_partition();
-    const auto* partition = model::find_partition(ns, name);
-    spec.partition = partition != nullptr ? name : "";
-    spec.pool = partition != nullptr ? model::pool_of(ns, partition) : name;
+    const auto partition = model::find_partition(ns, name);
+    spec.partition = partition ? name : "";
+    spec.pool = partition ? model::pool_of(ns, partition) : name;
 }
 
 void add_dependency(model::JobDependency dependency, RunSpec& spec) {

@@ -29,6 +29,7 @@ struct RunSpec {
     std::string login;  // the submitter's user name on this machine
     std::string image;
     bool session = false;  // the command gets this process's input
+    bool session_through_exec = false;  // below feature level 5
     bool tty = false;
     bool slurm_defaults = false;
     bool on_host = false;            // with raw_exec, on this machine's dev agent

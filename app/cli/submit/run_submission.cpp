@@ -11,6 +11,7 @@
 #include "base/sys/init_wire.h"
 #include "cli/framework/support.h"
 #include "cli/job/plain_error.h"
+#include "cli/submit/exec_session.h"
 #include "cli/submit/run_output.h"
 #include "cli/submit/terminal_session.h"
 #include "jobspec/job.h"
@@ -149,6 +150,7 @@ int stay_attached(Streams& io, api::Client& client, const RunSpec& spec, const I
     };
     const auto follow = [&]() -> Status {
         DROVER_CHECK(watcher.update());
+        if (spec.session_through_exec) return run_exec_session(io, client, watcher, spec);
         if (spec.session) return run_terminal_session(io, client, watcher, spec, interrupt);
         DROVER_CHECK(print_run_output(output, client, watcher, true));
         return {};

@@ -85,6 +85,13 @@ Status RunWatcher::read(int64_t wait_ns) {
     return {};
 }
 
+std::string RunWatcher::running_first_rank() const {
+    for (const auto& alloc : allocations_)
+        if (model::alloc_index(alloc.name()) == 0 && alloc.client_status() == model::kAllocClientRunning)
+            return alloc.id();
+    return "";
+}
+
 void RunWatcher::report_gpus() {
     std::vector<std::string> warnings;
     for (const auto& stub : allocations_) {

@@ -52,6 +52,9 @@ class RunWatcher {
         return allocations_;
     }  // oldest first
 
+    // Returns the ID of rank 0's allocation if it is running, or an empty string.
+    std::string running_first_rank() const;
+
     // Makes update() print the GPUs of the first allocation on each node.
     void announce_gpus() { announces_gpus_ = true; }
 

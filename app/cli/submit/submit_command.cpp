@@ -39,6 +39,14 @@ void apply_defaults(const Invocation& in, const model::Namespace& ns, RunSpec& s
                                                      path));
 }
 
+Status size_for_whole_nodes(const NodeOffer& offer, RunSpec& spec) {
+    DROVER_CHECK(offer.require_current_servers("-exclusive"));
+    if (offer.take_whole_nodes(spec)) return {};
+    const auto obstacle = offer.obstacle(spec);
+    return make_error(Code::InvalidArgument, "-exclusive finds no size for the run: {}",
+                      obstacle.empty() ? "too few nodes are alike and large enough" : obstacle);
+}
+
 // Applies the partition, and the resources that the namespace or a whole node gives.
 Status apply_site_policy(const Invocation& in, api::Client& client, const model::Namespace& ns,
                          RunSpec& spec) {
@@ -53,13 +61,14 @@ Status apply_site_policy(const Invocation& in, api::Client& client, const model:
     const int64_t cpus = limits.default_memory_per_cpu() > 0 ? spec.cores : 1;
     if (!in.given("memory"))
         spec.memory_mb = spec.whole_nodes ? 0 : default_memory_mb(limits, spec.gpus, cpus);
-    if (!spec.whole_nodes && !spec.session) return {};
-    DROVER_TRY(const auto offer, NodeOffer::read(client, ns, spec, spec.whole_nodes));
-    DROVER_CHECK(offer.require_current_servers(spec.session ? "-tty" : "-exclusive"));
-    if (!spec.whole_nodes || offer.take_whole_nodes(spec)) return {};
-    const auto obstacle = offer.obstacle(spec);
-    return make_error(Code::InvalidArgument, "-exclusive finds no size for the run: {}",
-                      obstacle.empty() ? "too few nodes are alike and large enough" : obstacle);
+    if (!spec.whole_nodes && !spec.session && spec.gpus == 0 && spec.devices.empty()) return {};
+    const auto offer = NodeOffer::read(client, ns, spec, spec.whole_nodes);
+    // The registration reports the same error better, and -print-hcl needs no right to submit.
+    if (!offer) return spec.whole_nodes ? offer.error() : Status();
+    spec.session_through_exec = spec.session && !offer->servers_are_current();
+    if (spec.whole_nodes) DROVER_CHECK(size_for_whole_nodes(*offer, spec));
+    require_compute_cards(*offer, spec);
+    return {};
 }
 
 // Replaces numbers and unique prefixes with IDs. The servers refuse whatever is unknown.
@@ -127,7 +136,6 @@ int submit_run(Invocation& in) {
                        "At isolation level restricted, ranks reach each other only at MASTER_PORT. NCCL and "
                        "Gloo need a baseline namespace.");
     if (const auto sized = apply_site_policy(in, client, *ns, *spec); !sized) return refuse(sized.error());
-    require_compute_cards(client, *ns, *spec);
     if (in.on("print-hcl")) {
         const auto job_file = run_job_file(*spec, *ns);
         if (!job_file) return refuse(job_file.error());
@@ -135,7 +143,7 @@ int submit_run(Invocation& in) {
         return kExitOk;
     }
 
-    InterruptHandler interrupt(in.io, client, spec->id);
+    InterruptHandler interrupt(in.io, client, InterruptHandler::run(spec->id));
     auto registered = forward_run_port(in, *configured, *spec);
     if (registered) registered = register_run(in.io, client, *spec, *ns);
     interrupt.set_registered(registered.has_value());

@@ -20,7 +20,7 @@ inline constexpr const char* kStopFile = ".init-stop";                // the rea
 // Written by the init.
 inline constexpr const char* kStatusFile = ".init-status";  // entries: pid, peak_bytes, cpu_ns
 
-inline constexpr const char* kSessionSocket = ".init-session";  // see session_link.h
+inline constexpr const char* kSessionSocket = ".init-session";  // see session_link.h; a step appends "-NAME"
 
 // These two make the init deliver the task's kill signal and its warning signal.
 inline constexpr int kStopRequest = SIGPWR, kWarnRequest = SIGVTALRM;

@@ -24,6 +24,7 @@ struct SessionFrame {
         // To the viewer.
         Output,
         ErrorOutput,
+        Ending,  // the command's exit code; the connection ends soon after
     };
     Type type = Type::Receipt;
     uint64_t number = 0;

@@ -64,6 +64,30 @@ model::NodeSize size_of(const State& state, const model::Node& node, const model
     return size;
 }
 
+void list_devices(const State& state, const model::Namespace& ns, const model::Job& job,
+                  cluster::NodeSizesResponse& response) {
+    std::set<std::string> types;
+    std::set<std::pair<std::string, int64_t>> listed;
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        const bool is_in_pool = in_pool(job, *node);
+        if (!is_in_pool && !admission::may_use_pool(ns, node->node_pool())) return;
+        for (const auto& group : node->node_resources().devices()) {
+            types.insert(group.type());
+            if (!is_in_pool || node->status() != model::kNodeStatusReady ||
+                !listed.emplace(model::group_name(group), device_memory_mb(group)).second)
+                continue;
+            auto& kind = *response.add_devices();
+            kind.set_vendor(group.vendor());
+            kind.set_type(group.type());
+            kind.set_name(group.name());
+            for (const char* name : {"kind", "memory"})
+                if (group.attributes().contains(name))
+                    (*kind.mutable_attributes())[name] = group.attributes().at(name);
+        }
+    });
+    response.mutable_device_types()->Assign(types.begin(), types.end());
+}
+
 Result<model::Job> job_to_size(const agentconfig::Server& config, const State& state,
                                const cluster::NodeSizesRequest& request) {
     DROVER_CHECK(model::check_size(request.job()));
@@ -84,13 +108,13 @@ Result<cluster::NodeSizesResponse> node_sizes(const agentconfig::Server& config,
     cluster::NodeSizesResponse response;
     response.set_current(has(state, Feature::StartDependency));
     // The registration explains that. A pool's nodes are not for those who may not use it.
-    if (const auto ns = state.namespaces.get(job.namespace_());
-        !ns || !admission::may_use_pool(*ns, job.node_pool()))
-        return response;
+    const auto ns = state.namespaces.get(job.namespace_());
+    if (!ns || !admission::may_use_pool(*ns, job.node_pool())) return response;
     if (!is_built_in_pool(job.node_pool()) && !all_node_pools(state).get(job.node_pool()))
         return make_error(Code::InvalidArgument,
                           "{:?} is not a partition, and is a nonexistent node pool: see `sinfo`",
                           job.node_pool());
+    list_devices(state, *ns, job, response);
     const auto& group = job.task_groups(0);
     GroupFeasibility feasibility(job, group, &state);
     std::map<std::tuple<int64_t, int64_t, int64_t>, model::NodeSize> sizes;
