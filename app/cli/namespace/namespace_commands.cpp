@@ -183,7 +183,7 @@ std::string partitions_table(const model::Namespace& ns) {
         const auto limits = model::run_limits_in(ns, partition.name());
         std::vector<std::string> nodes(partition.nodes().begin(), partition.nodes().end());
         if (!partition.node_class().empty()) nodes.insert(nodes.begin(), "class " + partition.node_class());
-        rows.push_back({std::move(name), model::pool_of(ns, &partition),
+        rows.push_back({std::move(name), model::pool_of(ns, partition),
                         nodes.empty() ? "all" : join(nodes, ","), number(partition.priority()),
                         time(limits.default_time_limit()), time(limits.max_time_limit()),
                         number(limits.default_cpus_per_gpu()), number(limits.default_memory_per_gpu()),

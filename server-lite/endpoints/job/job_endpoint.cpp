@@ -77,6 +77,15 @@ Response changed_before(const Request& request, const State& state, uint64_t ind
                                 eval_created_at(index, state, ns, request.job_id()));
 }
 
+// Others can change little else without taking the run over.
+std::string_view name_edit(const Job& before, const Job& after, std::string_view action) {
+    if (action != "edit") return action;
+    const auto limit = &model::TaskGroup::max_run_duration;
+    const bool sets_limit = !std::ranges::equal(before.task_groups(), after.task_groups(), {}, limit, limit);
+    if (before.priority() == after.priority()) return sets_limit ? "set time limit" : action;
+    return sets_limit ? "set time limit and priority" : "set priority";
+}
+
 // Returns the command for a new version of a job, without that version.
 cmd::Command edit_command(const State& state, const Caller& caller, const Job& job,
                           const cluster::WriteOptions& write, std::string_view action) {
@@ -85,7 +94,8 @@ cmd::Command edit_command(const State& state, const Caller& caller, const Job& j
     const auto stored = state.job(job.namespace_(), job.id());
     const auto person = person_of(state, caller);
     if (stored && !owns(person, *stored) && model::spec_changed(*stored, job))
-        note_foreign_change(state, caller, *stored, owns(person, job) ? "take over" : action, command);
+        note_foreign_change(state, caller, *stored, 
+                            owns(person, job) ? "take over" : name_edit(*stored, job, action), command);
     return command;
 }
 

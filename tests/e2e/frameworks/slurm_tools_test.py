@@ -7,6 +7,7 @@ import unittest
 from pathlib import Path
 
 from framework_cluster import PROGRAMS
+from network import BRIDGE_ADDRESS
 from require import require
 
 HERE = Path(__file__).resolve().parent
@@ -31,7 +32,7 @@ class SlurmTools(unittest.TestCase):
         cluster.mount("-t", "tmpfs", "tmpfs", "/dev/shm")  # a killed process's OpenMP library leaves a file there
         # JAX must not look for a cloud's metadata service.
         cluster.env |= {"PATH": f"{PROGRAMS}/env/bin:{cluster.env['PATH']}", "TMPDIR": str(cluster.directory("tmp")),
-                        "JAX_PLATFORMS": "cpu", "TPU_SKIP_MDS_QUERY": "1"}
+                        "JAX_PLATFORMS": "cpu", "TPU_SKIP_MDS_QUERY": "1", "LOGIN_ADDRESS": BRIDGE_ADDRESS}
 
     def check(self, script: str, *expected: str) -> None:
         """Runs the script, which must print the expected texts, and whose jobs must end."""
@@ -68,6 +69,22 @@ class SlurmTools(unittest.TestCase):
         self.check("snakemake --executor slurm --jobs 2 --default-resources mem_mb=1000 runtime=10 "
                    "--slurm-init-seconds-before-status-checks 5 --seconds-between-status-checks 2; cat merged",
                    "a:2 b:2 gpus:1")
+
+    def test_parsl(self) -> None:
+        self.check("python with_parsl.py", "16 CPUs")
+
+    def test_reportseff(self) -> None:
+        self.check("""sbatch -QW -J measured --mem=200M -t 10 --wrap 'timeout 5 sha256sum /dev/zero; true'
+                      until reportseff --no-color -p | grep -q COMPLETED; do sleep 1; done
+                      reportseff --no-color -p --format JobName,State,CPUEff | sed -E 's/[0-9.]+%?$/number/'
+                      reportseff --no-color -p -u "$USER" --format JobName,Partition""",
+                   "measured|COMPLETED|number", f"measured|{self.cluster.env['PARTITION']}")
+
+    def test_apptainer(self) -> None:
+        self.check("""mkdir -p root/bin && cp /bin/busybox root/bin && ln -s busybox root/bin/sh
+                      apptainer -q build image.sif root
+                      sbatch -QW --mem=1G --wrap "srun apptainer -q exec image.sif sh -c 'echo in \\$APPTAINER_NAME'"
+                      cat slurm-*.out""", "in image.sif")
 
     def test_lightning_requeue(self) -> None:
         self.check(f"""job=$(sbatch --parsable --mem=2G --open-mode=append --wrap 'srun python with_lightning.py')

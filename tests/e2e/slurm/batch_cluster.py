@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the Slurm and drover clusters have in common: a login host, two nodes, and a user with a shared home."""
+"""What the Slurm and drover clusters have in common: a login host, two nodes, and users with shared homes."""
 import contextlib
 import os
 import signal
@@ -13,6 +13,8 @@ from network import BRIDGE_ADDRESS, Network, run
 from require import require_isolation
 
 USER, UID, ACCOUNT = "alice", 2001, "team"
+# Each user's ID and account.
+USERS = {USER: (UID, ACCOUNT), "bob": (2002, ACCOUNT), "carol": (2003, "other")}
 FEATURES = {"node1": "fast,common", "node2": "large,common"}
 CPUS, MEMORY_MB, GPUS = 16, 64000, 4  # of each node
 
@@ -43,6 +45,10 @@ class BatchCluster(contextlib.ExitStack):
     def start(self) -> None:
         raise NotImplementedError
 
+    def restart(self) -> None:
+        """Restarts the daemons of the controller and the nodes, as an upgrade does."""
+        raise NotImplementedError
+
     def create_hosts(self) -> None:
         os.umask(0o022)
         os.unshare(os.CLONE_NEWNS | os.CLONE_NEWUTS)
@@ -56,10 +62,15 @@ class BatchCluster(contextlib.ExitStack):
         self.home = self.root / "home" / USER
         self.directory(".")
         self.software = self.software or self.write("software/empty", "").parent
-        self.env = {"HOME": str(self.home), "USER": USER, "LOGNAME": USER, "PATH": "/usr/bin:/bin", "TZ": "UTC"}
-        self.write("etc/passwd", "root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n"
-                                 f"{USER}:x:{UID}:{UID}::{self.home}:/bin/bash\n")
-        self.write("etc/group", f"root:x:0:\ntty:x:5:\nnogroup:x:65534:\n{USER}:x:{UID}:\n")
+        self.env = {"PATH": "/usr/bin:/bin", "TZ": "UTC"}
+        self.user_env = {name: {"HOME": str(self.home.parent / name), "USER": name, "LOGNAME": name} for name in USERS}
+        for name, (uid, _) in USERS.items():
+            (self.home.parent / name).mkdir(exist_ok=True)
+            os.chown(self.home.parent / name, uid, uid)
+        self.write("etc/passwd", "root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n" + "".join(
+            f"{name}:x:{uid}:{uid}::{self.home.parent / name}:/bin/bash\n" for name, (uid, _) in USERS.items()))
+        self.write("etc/group", "root:x:0:\ntty:x:5:\nnogroup:x:65534:\n" + "".join(
+            f"{name}:x:{uid}:\n" for name, (uid, _) in USERS.items()))
         self.write("etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n")
         self.write("etc/resolv.conf", "nameserver 127.0.0.1\n")
         self.write("etc/hosts", f"127.0.0.1 localhost\n{BRIDGE_ADDRESS} login\n" + "".join(
@@ -86,11 +97,13 @@ class BatchCluster(contextlib.ExitStack):
         os.chown(path, UID, UID)
         return path
 
-    def shell(self, script: str, directory: Path | None = None, timeout: float = 300) -> tuple[int, str]:
-        """Runs a Bash script as the user on the login host, and returns its exit code and its output."""
+    def shell(self, script: str, directory: Path | None = None, timeout: float = 300,
+              user: str = USER) -> tuple[int, str]:
+        """Runs a Bash script on the login host, and returns its exit code and its output."""
+        uid, env = USERS[user][0], self.env | self.user_env[user]
         with tempfile.TemporaryFile("a+", errors="replace") as output:
-            process = subprocess.Popen(["bash", "-c", script], cwd=directory or self.home, env=self.env, user=UID,
-                                       group=UID, extra_groups=[], stdin=subprocess.DEVNULL, stdout=output,
+            process = subprocess.Popen(["bash", "-c", script], cwd=directory or env["HOME"], env=env, user=uid,
+                                       group=uid, extra_groups=[], stdin=subprocess.DEVNULL, stdout=output,
                                        stderr=output, start_new_session=True)
             try:
                 process.wait(timeout)

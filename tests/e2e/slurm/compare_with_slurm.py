@@ -8,7 +8,7 @@ import hashlib
 import json
 import re
 import sys
-from concurrent.futures import ThreadPoolExecutor, as_completed
+from concurrent.futures import ThreadPoolExecutor, as_completed, wait
 from pathlib import Path
 from typing import Iterator, NamedTuple
 
@@ -19,6 +19,7 @@ from slurm_cluster import SlurmCluster
 HERE = Path(__file__).resolve().parent
 SYSTEMS: dict[str, type[BatchCluster]] = {"drover": DroverCluster, "slurm": SlurmCluster}
 CONCURRENT_CASES = 14  # leaves free CPUs for cases whose jobs wait for each other
+ALONE = "alone_"  # begins the names of cases that would disturb the others
 # Each system words its own messages. A shell may or may not live to report that its child was terminated.
 MESSAGE = re.compile(r"^((sbatch|srun|scancel|slurmstepd\S*|drover): .*|.*\*\*\* .* \*\*\*|Terminated)\n", re.M)
 # Only its context distinguishes a job number from other small numbers.
@@ -42,9 +43,25 @@ def read_cases() -> dict[str, str]:
     return cases
 
 
+def run_script(cluster: BatchCluster, script: str, directory: Path, timeout: int) -> tuple[int, str]:
+    """Also serves the script's requests: see `ask` in functions.sh."""
+    request = directory / ".request"
+    with ThreadPoolExecutor(1) as pool:
+        done = pool.submit(cluster.shell, script, directory, timeout)
+        while not wait([done], 0.1).done:
+            if not request.exists():
+                continue
+            subject, _, command = request.read_text().strip().partition(" ")
+            if subject == "restart":
+                cluster.restart()
+            (directory / ".reply").write_text(cluster.shell(command, user=subject)[1] if command else "")
+            request.unlink()
+        return done.result()
+
+
 def run_case(cluster: BatchCluster, name: str, script: str, timeout: int) -> Outcome:
     directory = cluster.directory(name)
-    code, output = cluster.shell(script, directory, timeout)
+    code, output = run_script(cluster, script, directory, timeout)
     numbers = (directory / ".jobs").read_text().split() if (directory / ".jobs").exists() else []
     labels = {number: f"<job{index}>" for index, number in enumerate(numbers, 1)}
 
@@ -64,9 +81,13 @@ def run_case(cluster: BatchCluster, name: str, script: str, timeout: int) -> Out
 def run_cases(system: str, cases: dict[str, str], timeout: int) -> Iterator[tuple[str, Outcome]]:
     print(f"Running {len(cases)} cases on {system}", flush=True)
     with SYSTEMS[system]() as cluster, ThreadPoolExecutor(CONCURRENT_CASES) as pool:
-        names = {pool.submit(run_case, cluster, name, script, timeout): name for name, script in cases.items()}
+        names = {pool.submit(run_case, cluster, name, script, timeout): name
+                 for name, script in cases.items() if not name.startswith(ALONE)}
         for future in as_completed(names):
             yield names[future], future.result()
+        for name, script in cases.items():
+            if name.startswith(ALONE):
+                yield name, run_case(cluster, name, script, timeout)
 
 
 def expected_results(cases: dict[str, str], cache: Path | None, timeout: int) -> dict[str, str]:

@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from batch_cluster import ACCOUNT, CPUS, FEATURES, GPUS, MEMORY_MB, UID, USER, BatchCluster
+from batch_cluster import ACCOUNT, CPUS, FEATURES, GPUS, MEMORY_MB, USERS, BatchCluster
 from drover import wait_for
 from network import BRIDGE_ADDRESS, run
 from require import BUILD
@@ -28,18 +28,19 @@ runs {{
     path      = "{software}"
     read_only = true
   }}
-  partition "debug" {{
+  {site_policy}
+  users = {{ {users} }}
+}}
+"""
+SITE_POLICY = """partition "debug" {
     nodes                = ["node2"]
     max_time_limit       = "30m"
     default_cpus_per_gpu = 3
-  }}
-  user_namespaces = true
-  users = {{ {user} = "{uid}:{uid}" }}
-}}
-"""
-# Preloaded into agents whose cores are simulated. A cpuset with cores that the machine lacks stays as it
-SIMULATED_CORES = """// was.
-#include <errno.h>
+  }
+  partition "fast" { nodes = ["node1"] }
+  user_namespaces = true"""
+# Preloaded into agents whose cores are simulated. A cpuset with cores that the machine lacks stays as it was.
+SIMULATED_CORES = """#include <errno.h>
 #include <linux/magic.h>
 #include <sys/syscall.h>
 #include <sys/vfs.h>
@@ -52,7 +53,7 @@ ssize_t write(int fd, const void* data, size_t size) {
     return where.f_type == CGROUP_SUPER_MAGIC || where.f_type == CGROUP2_SUPER_MAGIC ? (ssize_t)size : -1;
 }
 """
-POLICY = f'namespace "{ACCOUNT}" {{ policy = "write" }}\nnode {{ policy = "read" }}'
+POLICY = 'namespace "{name}" {{ policy = "write" }}\nnode {{ policy = "read" }}'
 
 
 class LoginHost:
@@ -62,6 +63,7 @@ class LoginHost:
 
 class DroverCluster(BatchCluster):
     server_config = 'server { heartbeat_grace = "1h" }'
+    site_policy = SITE_POLICY
 
     def start(self) -> None:
         run("cc", "-shared", "-fPIC", "-o", f"{self.root}/cores.so", str(self.write("cores.c", SIMULATED_CORES)))
@@ -75,16 +77,25 @@ class DroverCluster(BatchCluster):
         wait_for("the GPUs", lambda: all(server.get(f"/v1/node/{node['ID']}")["NodeResources"]["Devices"]
                                          for node in server.get("/v1/nodes")))
         wait_for("the feature level", lambda: "raised the feature level" in server.log())
-        server.cli("namespace", "apply", "-", stdin=NAMESPACE.format(name=ACCOUNT, user=USER, uid=UID, **paths))
-        server.put("/v1/acl/policy/team", {"Name": "team", "Rules": POLICY})
-        token = server.put("/v1/acl/token", {"Name": USER, "Type": "client", "Policies": ["team"]})["SecretID"]
+        users = ", ".join(f'{name} = "{uid}:{uid}"' for name, (uid, _) in USERS.items())
+        for name, (_, account) in USERS.items():
+            namespace = NAMESPACE.format(name=account, users=users, site_policy=self.site_policy, **paths)
+            server.cli("namespace", "apply", "-", stdin=namespace)
+            server.put(f"/v1/acl/policy/{account}", {"Name": account, "Rules": POLICY.format(name=account)})
+            token = server.put("/v1/acl/token", {"Name": name, "Type": "client", "Policies": [account]})
+            self.user_env[name] |= {"DROVER_TOKEN": token["SecretID"], "DROVER_NAMESPACE": account}
         self.callback(self.print_task_errors)
         # The user may have no access to the build. Tasks do not see this path, like an archive's in /opt.
         prefix = self.root / "drover"
         prefix.mkdir()
         self.mount("-o", "bind,ro", BUILD, str(prefix))
-        self.env |= {"DROVER_ADDR": server.address, "DROVER_TOKEN": token, "DROVER_NAMESPACE": ACCOUNT,
-                     "PATH": f"{prefix}/libexec/drover/slurm:{prefix}/bin:{self.env['PATH']}", "PARTITION": "default"}
+        self.env |= {"DROVER_ADDR": server.address, "PARTITION": "default",
+                     "PATH": f"{prefix}/libexec/drover/slurm:{prefix}/bin:{self.env['PATH']}"}
+
+    def restart(self) -> None:
+        for agent in (self.server, *self.clients.values()):
+            agent.stop()
+            agent.start(ready=False)
 
     def print_task_errors(self) -> None:
         """Prints the errors that reached no output file, such as those of a job that could not start."""

@@ -27,6 +27,13 @@ finish() {
 
 run() { submit "$@" && finish "$job"; }
 
+# `ask restart` restarts the cluster's daemons. `ask USER COMMAND` runs the command as another user.
+ask() {
+    echo "$*" >.next && mv .next .request
+    while [ -e .request ]; do sleep 0.1; done
+    cat .reply
+}
+
 status() { "$@"; echo "$1 exited with $?"; }
 
 # Prints whether a command fails with a message, whose wording may differ.

@@ -12,6 +12,7 @@ from typing import Any
 from batch_cluster import ACCOUNT
 from drover import Agent, wait_for
 from drover_cluster import DroverCluster
+from image_builder import busybox_image
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs/start/coming-from-slurm.md"
 TRAIN = "touch $SLURM_PROCID.${SLURM_RESTART_COUNT:-0}; until [ -e go ]; do sleep 0.1; done; echo done"
@@ -114,17 +115,50 @@ class Jobs(unittest.TestCase):
 
     def test_piped_input_outlives_the_agents_and_the_server(self) -> None:
         script = """{ seq 200000; touch half; until [ -e go ]; do sleep 0.1; done; seq 200001 400000; } |
-                    srun sh -c 'touch started; cat' >copy; seq 400000 | cmp - copy"""
+                    srun %s sh -c 'touch $0; cat; exit 3' %s >%s.copy || [ $? = 3 ]; seq 400000 | cmp - %s.copy"""
+        number = self.start_training()
         with ThreadPoolExecutor() as pool:
-            done = pool.submit(self.shell, script)
-            self.wait_for_files("started", "half")
+            results = [pool.submit(self.shell, script % (options, name, name, name))
+                       for name, options in (("own", ""), ("joined", f"--jobid {number} --overlap -N1 -n1"))]
+            self.wait_for_files("own", "joined", "half")
             agents = [self.cluster.server, *self.cluster.clients.values()]
             for agent in agents:
                 agent.stop(signal.SIGKILL)
             (self.directory / "go").touch()
             for agent in agents:
                 agent.start(ready=False)
-            done.result()
+            for done in results:
+                done.result()
+        self.shell(f"drover job wait {number}")
+
+    def test_a_joined_terminal_ends_with_its_job(self) -> None:
+        number = self.start_training()
+        self.shell(f"""{{ echo 'tty >terminal'; sleep 60; }} 2>&- | {{ srun --jobid {number} --pty bash || touch ended; }} &
+                       until [ -s terminal ]; do sleep 0.1; done; scancel {number}
+                       until [ -e ended ]; do sleep 0.1; done; pkill -g 0 -x sleep""")
+        self.assertRegex((self.directory / "terminal").read_text(), "/dev/pts/")
+
+    def test_a_job_in_an_image(self) -> None:
+        archive = self.cluster.write("image.tar", "")
+        archive.write_bytes(busybox_image().archive("busybox:1"))
+        for client in self.cluster.clients.values():
+            client.cli("image", "import", str(archive))
+        options = f"--container-image=busybox:1 --container-mounts={self.cluster.home.parent}:/homes:ro"
+        output = self.shell(f"""sbatch -QW -o log {options} --wrap 'ls /bin/busybox; ls -d /homes/alice'; cat log
+                                echo piped | srun {options} cat""")
+        self.assertEqual(output.splitlines()[-3:], ["/bin/busybox", "/homes/alice", "piped"])
+
+    def test_submit_takes_a_whole_node_of_a_partition(self) -> None:
+        self.shell("drover submit -name whole -exclusive -partition debug -gpus 1 true")
+        self.assertEqual(self.shell("sacct -nPX --name whole -o NodeList,AllocCPUS,Timelimit"), "node2|16|00:30:00")
+        self.assertRegex(self.shell("squeue -t all -n whole -o %all"), r"(?s)\bPARTITION\b.*\bdebug\b")
+
+    def test_only_an_operator_extends_a_job_beyond_its_partition(self) -> None:
+        number = self.shell("sbatch --parsable -H -p debug --wrap true")
+        update = f"scontrol update job={number}"
+        self.assertIn('partition "debug" allows at most 30m', self.shell(f"! {update} TimeLimit=60"))
+        self.shell(f"DROVER_TOKEN={self.cluster.server.token} {update} TimeLimit=60")
+        self.assertRegex(self.shell(f"{update} Priority=20; drover runs {number}; scancel {number}"), "set time limit")
 
     def test_a_memory_kill_on_the_second_node_fails_the_job(self) -> None:
         number = self.shell("sbatch --parsable -N2 --mem=64M --wrap 'srun -r1 -n1 tail /dev/zero | cat'")
@@ -153,6 +187,20 @@ class Jobs(unittest.TestCase):
         self.shell("drover submit -port 8888 sh -c 'exec python3 -m http.server -b 127.0.0.1 $PORT' &\n"
                    "until curl -sfo copy 127.0.0.1:8888/train; do sleep 0.2; done; drover job cancel -mine; wait")
         self.assertEqual((self.directory / "copy").read_text(), TRAIN)
+
+
+class HeldCluster(DroverCluster):
+    server_config = 'server {\nheartbeat_grace = "1h"\nhold_feature_level = 4\n}'
+    site_policy = ""
+
+
+class HeldFeatureLevel(unittest.TestCase):
+    def test_what_the_previous_release_did_still_works(self) -> None:
+        with HeldCluster() as cluster:
+            self.assertEqual(cluster.shell("echo piped | srun sh -c 'cat; exit 3'")[0], 3)
+            self.assertIn("/dev/pts/", cluster.output("script -qec 'drover submit -tty tty' /dev/null < <(sleep 9)"))
+            first, second = cluster.output("for _ in 1 2; do sbatch --parsable -H -d singleton --wrap true; done").split()
+            self.assertIn(first, cluster.output(f"squeue -h -j {second} -o %E"))
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import stat
 import subprocess
 from pathlib import Path
 
-from batch_cluster import ACCOUNT, CPUS, FEATURES, GPUS, MEMORY_MB, USER, BatchCluster
+from batch_cluster import CPUS, FEATURES, GPUS, MEMORY_MB, USER, USERS, BatchCluster
 from drover import wait_for
 from network import run
 from require import SOURCE, require
@@ -50,22 +50,38 @@ class SlurmCluster(BatchCluster):
                     "--seed-file=/run/munge/seed")
         self.start_database()
         self.daemon("slurmdbd", "/usr/sbin/slurmdbd", "-D", port=6819)
-        for entity in ("cluster test", f"account {ACCOUNT}", f"user {USER} account={ACCOUNT}"):
+        accounts = ",".join(sorted({account for _, account in USERS.values()}))
+        users = [f"user {name} account={account}" for name, (_, account) in USERS.items()]
+        for entity in ("cluster test", f"account {accounts}", *users):
             run("env", "-i", "/usr/bin/sacctmgr", "-i", "add", *entity.split())
-        self.daemon("slurmctld", "/usr/sbin/slurmctld", "-D", port=6817)
-        for name, host in self.nodes.items():
-            self.daemon(name, *host.enter, "/usr/sbin/slurmd", "-D")
+        self.schedulers: list[subprocess.Popen[bytes]] = []
+        self.start_schedulers()
         idle = "idle\n" * len(self.nodes)
         wait_for("idle nodes", lambda: self.shell("sinfo -hN -p primary -o %t")[1] == idle, every=0.5)
         self.output("sbatch --test-only --wrap true")
-        self.callback(self.shell, f'scancel -u {USER}; while [ -n "$(squeue -h)" ]; do sleep 1; done')
+        self.end_jobs_at_exit()
+
+    def end_jobs_at_exit(self) -> None:
+        self.callback(self.shell, f'scancel -u {USER}; while [ -n "$(squeue -h)" ]; do sleep 1; done', timeout=60)
+
+    def start_schedulers(self) -> None:
+        self.schedulers = [self.daemon("slurmctld", "/usr/sbin/slurmctld", "-D", port=6817)]
+        for name, host in self.nodes.items():
+            self.schedulers.append(self.daemon(name, *host.enter, "/usr/sbin/slurmd", "-D"))
+
+    def restart(self) -> None:
+        for process in self.schedulers:
+            process.terminate()
+            process.wait()
+        self.start_schedulers()
+        self.end_jobs_at_exit()  # before the new daemons end
 
     def configure(self) -> None:
         nodes = "".join(f"NodeName={name} CPUs={CPUS} RealMemory={MEMORY_MB} Gres=gpu:a100:{GPUS} Features={features}\n"
                         for name, features in FEATURES.items())
         # Slurm reserves the partition name "default".
         config = CONFIG.format(root=self.root) + self.settings + nodes + "PartitionName=primary Nodes=ALL Default=YES\n"
-        config += "PartitionName=debug Nodes=node2 MaxTime=30 DefCpuPerGPU=3\n"
+        config += "PartitionName=debug Nodes=node2 MaxTime=30 DefCpuPerGPU=3\nPartitionName=fast Nodes=node1\n"
         self.env["PARTITION"] = "primary"
         self.write("etc/slurm/slurm.conf", config)
         self.write("etc/slurm/slurmdbd.conf", ACCOUNTING + self.accounting_settings, 0o600)
@@ -84,7 +100,7 @@ class SlurmCluster(BatchCluster):
         self.daemon("mariadbd", *server, "--socket=/run/mariadb.sock", "--bind-address=127.0.0.1",
                     "--skip-grant-tables", port=3306)
 
-    def daemon(self, name: str, *command: str, port: int = 0) -> None:
+    def daemon(self, name: str, *command: str, port: int = 0) -> subprocess.Popen[bytes]:
         log = self.root / f"{name}.log"
         process = self.enter_context(subprocess.Popen(command, env=self.env, cwd=self.root, stderr=subprocess.STDOUT,
                                                       stdout=self.enter_context(log.open("w"))))
@@ -95,3 +111,4 @@ class SlurmCluster(BatchCluster):
             return bool(subprocess.check_output(["ss", "-Hltn", f"sport = {port}"]))
         if port:
             wait_for(f"{name} listens", listens, every=0.2)
+        return process

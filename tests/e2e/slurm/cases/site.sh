@@ -75,3 +75,64 @@ salloc -Q -n2 srun bash -c 'show NTASKS'
 submit -a 1-2 -o /dev/null --wrap 'sleep $((SLURM_ARRAY_TASK_ID * 8 - 8))'
 await has_ended "$job"
 sacct -nPX -j "$job" -o ElapsedRaw | awk '{ print ($1 < 6 ? "short" : "long") }' | sort
+
+# case: several_partitions
+for feature in fast large; do
+    run -p debug,fast -t 5 -C $feature --wrap 'echo $SLURM_JOB_NODELIST'
+done
+
+# case: user_namespace
+run --wrap 'unshare -Urm sh -c "mount -t tmpfs none /mnt 2>/dev/null || mount -t tmpfs none /tmp; id -u"'
+
+# case: teammate
+submit -J private --wrap 'umask 077; echo secret >.secret; until [ -e .stop ]; do sleep 1; done'
+await test -s .secret
+for command in "scancel $job" "scancel -s USR1 -b $job" "scontrol requeue $job" "scontrol update job=$job TimeLimit=1" \
+    "srun --jobid $job cat $PWD/.secret" "scontrol write batch_script $job -"; do
+    ask bob "$command 2>/dev/null | grep secret"
+done
+ask bob "squeue -h -j $job -o '%j %u %T'"
+touch .stop
+finish
+
+# case: ended_srun
+has_job() { [ -n "$(squeue -h -n "$1")" ]; }
+srun -J ended-by-signal bash -c 'touch .started; sleep 600' 2>/dev/null &
+await test -e .started
+kill $! && wait
+while has_job ended-by-signal; do sleep 1; done
+srun -J ended-by-reader bash -c 'while echo line; do sleep 0.1; done' 2>/dev/null | head -1
+while has_job ended-by-reader; do sleep 1; done
+
+# case: joined_step
+submit -n2 --wrap 'touch .started; until [ -e .stop ]; do sleep 1; done'
+await test -e .started
+echo input | status srun --jobid "$job" --overlap -n1 bash -c 'cat; exit 3'
+srun --jobid "$job" --overlap -n1 flock .lock bash -c 'touch .locked; sleep 600' </dev/null >/dev/null 2>&1 &
+await test -e .locked
+kill $! && wait
+flock .lock echo "the step has ended"
+squeue -h -j "$job" -o %T
+touch .stop
+finish
+
+# case: alone_other_team
+while [ -n "$(squeue -h)" ]; do sleep 1; done
+submit -N2 --exclusive --gres=gpu:4 --wrap 'touch .started; until [ -e .stop ]; do sleep 1; done'
+await test -e .started
+ask carol "sinfo -hN -p $PARTITION -o '%N %t %C'"
+touch .stop
+finish
+
+# case: alone_restart
+submit -n2 --wrap 'touch .started; until [ -e .stop ]; do sleep 1; done'
+await test -e .started
+slowly() { echo before; await test -e .restarted; echo after; }
+slowly | srun bash -c 'touch .piped; cat' >piped 2>/dev/null &
+slowly | srun --jobid "$job" --overlap -n1 bash -c 'touch .joined; cat' >joined 2>/dev/null &
+await test -e .piped -a -e .joined
+ask restart
+touch .restarted
+wait
+touch .stop
+finish
