@@ -11,8 +11,11 @@ drover_server_module(
     freed_capacity.cpp
     plan_check.cpp
     plan_throttle.cpp
+    queue_candidates.cpp
     queue_order.cpp
     queue_report.cpp
+    queue_reservations.cpp
     rejection_tracker.cpp
     reservation_precedence.cpp
+    waiting_jobs.cpp
 )

@@ -9,15 +9,12 @@
 #pragma once
 #include <map>
 #include <mutex>
-#include <optional>
 #include <set>
 #include <vector>
 
 #include "base/clock.h"
-#include "server-lite/broker/covered_jobs.h"
-#include "server-lite/broker/freed_capacity.h"
-#include "server-lite/broker/queue_order.h"
-#include "server-lite/broker/reservation_precedence.h"
+#include "server-lite/broker/queue_candidates.h"
+#include "server-lite/broker/queue_reservations.h"
 
 namespace drover::server {
 
@@ -72,75 +69,31 @@ class BatchQueue {
     std::vector<QueueEntry> entries(const State& state, const EvalPtr& planned = nullptr) const;
 
  private:
-    struct Waiting : QueueEntry {
-        JobPtr job;
-        uint64_t checked = 0;  // the job does not fit into the capacity freed up to this epoch
-        // The resources that each unplaced task group needs. If empty, any freed capacity may help.
-        std::vector<Amounts> needs;
-        int64_t time_limit = 0;
-        bool quota_alone = false;    // it waits only for its quota
-        bool postponed = false;      // it fitted in its last attempt, but had to let other jobs go first
-        uint64_t request = 0;        // see CoveredJobs
-        int64_t claim_again_at = 0;  // whether or not capacity is freed
-        size_t lane = 0;             // identifies its namespace, node pool and job type
-        uint64_t basis = 0;          // a digest of the state that the forecast depends on
-        uint64_t nodes_index = 0;    // of the node table when the forecast was made
-    };
-    struct Turn {
-        Waiting waiting;
-        bool wants_forecast = false;
-        bool claims = false;          // it has the turn because a guarantee covers it
-        int64_t allocations_max = 0;  // 0: no limit
-    };
-
     // What is known of a scheduler run until its blocked evaluation arrives.
     struct Attempt {
         uint64_t epoch = 0;  // when it began
         std::shared_ptr<const model::Forecast> forecast = nullptr;
     };
 
-    Waiting* find(const JobId& job);
     void drop(const JobId& job);
-    bool defers_claim(const Waiting& holder, const State& state);
-    Precedence precedence_of(const Waiting* waiting, const State& state);
-    void reopen_demoted(const State& state);
-    model::QueueContext reservations_before(const model::Evaluation& eval, const State& state);
-    bool has_turn(const std::string& eval_id) const {
-        return current_ && current_->waiting.eval->id() == eval_id;
-    }
-    void end_turn();
-    void reorder(const State& state);
-    void replace_forecast(Waiting& waiting, std::shared_ptr<const model::Forecast> forecast);
     void reopen(const model::Forecast& reservation);
-    bool is_outdated(const Waiting& waiting, const State& state) const;
-    bool is_covered(const Waiting& waiting, const State& state);
-    static bool is_hopeless(const Waiting& waiting, const State& state);
-    bool might_fit(const Waiting& waiting, std::vector<FreedCapacity::Node>& freed, const State& state);
-    bool has_unchecked_claim(const Waiting& waiting, const State& state);
-    bool must_wait_for_claims(const model::Evaluation& eval, const State& state);
-    Waiting* next_claimant(const State& state);
-    Waiting* next_outdated_holder(const State& state);
-    int64_t allocations_before_teammate(const Waiting& waiting, const State& state);
-    EvalPtr begin_turn(Waiting& waiting, bool wants_forecast, const State& state);
+    model::QueueContext reservations_before(const model::Evaluation& eval, const State& state);
+    void reorder(const State& state);
+    EvalPtr begin_turn(WaitingJob& waiting, bool wants_forecast, const State& state);
+    void end_turn();
     EvalPtr scan(const State& state);
-    EvalPtr refresh(const State& state);
 
     mutable std::mutex mutex_;
-    std::map<QueueRank, Waiting> queue_;
-    std::map<JobId, QueueRank> ranks_;
+    WaitingJobs jobs_;
+    FreedCapacity freed_;
+    QueueCandidates candidates_{jobs_, freed_};
+    QueueReservations reservations_{jobs_, [this](const model::Forecast& one) { reopen(one); }};
     std::map<JobId, Attempt> attempts_;
-    std::set<JobId> reserving_;
-    std::map<JobId, Precedence> promoted_;  // as it was when their reservations were last applied
-    std::vector<JobId> outdated_;           // jobs whose forecasts are due for renewal; the last is next
     std::map<std::tuple<std::string, std::string, std::string>, size_t> lanes_;
-    QueueOrder order_;
-    CoveredJobs covered_;
     int failed_claims_ = 0;  // since a job last had its turn by rank
     int64_t now_ = 0, reviewed_at_ = 0;
-    FreedCapacity freed_;
     uint64_t index_ = 0;  // the log index at which capacity was last freed
     bool needs_scan_ = false;
-    std::optional<Turn> current_;  // its job is not in queue_
     uint64_t turns_ = 0;
     std::vector<EvalPtr> arrivals_;
 };

@@ -5,8 +5,8 @@
 
 #include "cli/alloc/alloc_exec.h"
 #include "cli/alloc/alloc_stream.h"
-#include "cli/framework/follow.h"
 #include "cli/framework/own_task.h"
+#include "cli/job/outage.h"
 #include "cli/submit/interrupt_handler.h"
 #include "cli/submit/run_spec.h"
 #include "cli/submit/run_watcher.h"
