@@ -421,6 +421,60 @@ TEST_F(RunAccessTest, APartitionGivesNodesPriorityAndLimits) {
     EXPECT_EQ(stored_job().version(), 0U) << "a changed partition does not move a job";
     job.mutable_task_groups(0)->set_max_run_duration(2 * kMinute);
     EXPECT_THAT(submit(job, alice_), HasSubstr(R"(partition "debug" allows at most 1m)"));
+
+    ASSERT_EQ(submit(job, root_), "") << "an operator extends it";
+    job.set_priority(60);
+    EXPECT_EQ(submit(job, alice_), "");
+    auto other_work = job;
+    (*other_work.mutable_meta())["input"] = "another";
+    EXPECT_THAT(submit(other_work, alice_), HasSubstr("allows at most 1m"));
+    job.mutable_task_groups(0)->set_max_run_duration(2 * kHour);
+    EXPECT_THAT(submit(job, root_), HasSubstr(R"(namespace "default" allows at most 1h)"));
+}
+
+TEST_F(RunAccessTest, AJobCanWaitInSeveralPartitions) {
+    PutNamespaceRequest ns;
+    ns.mutable_namespace_()->set_name("default");
+    const auto add = [&](const char* name, const std::string& node) -> model::Partition& {
+        auto& partition = *ns.mutable_namespace_()->mutable_runs()->add_partitions();
+        partition.set_name(name);
+        partition.add_nodes(node);
+        return partition;
+    };
+    add("full", "elsewhere");
+    add("short", node_.name()).set_max_time_limit(kMinute);
+    add("urgent", "elsewhere").set_priority(90);
+    ASSERT_EQ(refusal<WriteMeta>("Namespaces.Put", ns, root_), "");
+
+    auto job = batch_job("j", 1);
+    job.set_partition("urgent,short");
+    EXPECT_THAT(submit(job, alice_), HasSubstr("the same pool and priority"));
+    job.set_partition("full,short");
+    ASSERT_EQ(submit(job, alice_), "");
+    EXPECT_EQ(members("j").size(), 1U);
+    EXPECT_EQ(run("j").time_limit(), kMinute);
+}
+
+TEST_F(RunAccessTest, ATokenThatCannotListNodesLearnsTheirDevices) {
+    NodeRegisterRequest request;
+    auto& cards = *node_.mutable_node_resources()->add_devices();
+    cards.set_vendor("nvidia");
+    cards.set_type("gpu");
+    cards.set_name("T4");
+    cards.add_instances()->set_id("GPU-0");
+    (*cards.mutable_attributes())["memory"].set_int_(16000);
+    (*cards.mutable_attributes())["serial"].set_int_(7);
+    *request.mutable_node() = node_;
+    ask<NodeHeartbeatResponse>(server_->port(), "Node.Register", request);
+
+    NodeSizesRequest sizes;
+    *sizes.mutable_job() = batch_job("j", 1);
+    const auto offer = call<NodeSizesResponse>("Runs.NodeSizes", sizes, bob_).value();
+    EXPECT_THAT(offer.device_types(), ::testing::ElementsAre("gpu"));
+    ASSERT_EQ(offer.devices_size(), 1);
+    EXPECT_EQ(offer.devices(0).name(), "T4");
+    EXPECT_EQ(offer.devices(0).instances_size(), 0);
+    EXPECT_EQ(offer.devices(0).attributes().size(), 1U);
 }
 
 TEST_F(RunAccessTest, AnIndexRequeuesOnlyItselfHoweverItEnds) {
