@@ -74,7 +74,8 @@ class StepKeeper {
         session_.add_wait_entries(entries);
         ::poll(entries.data(), entries.size(), 250);
         session_.transfer();
-        for (signalfd_siginfo ignored{}; ::read(signal_events_.get(), &ignored, sizeof ignored) > 0;) continue;
+        for (signalfd_siginfo ignored{}; ::read(signal_events_.get(), &ignored, sizeof ignored) > 0;)
+            continue;
     }
 
     Session& session_;

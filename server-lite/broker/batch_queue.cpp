@@ -104,8 +104,8 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     if (continues && before->forecast) {
         waiting.forecast = std::move(before->forecast);
         // A forecast that its turn did not renew must not cause another turn at once.
-        waiting.basis =
-            had_turn && jobs_.turn()->wants_forecast ? forecast_basis(*waiting.forecast, state) : before->basis;
+        waiting.basis = had_turn && jobs_.turn()->wants_forecast ? forecast_basis(*waiting.forecast, state)
+                                                                 : before->basis;
         waiting.nodes_index = before->nodes_index;
     }
     if (jobs_.is_covered(waiting, state))
@@ -252,7 +252,8 @@ EvalPtr BatchQueue::begin_turn(WaitingJob& waiting, bool wants_forecast, const S
 // Gives a turn to the first covered job that might fit. Failing that, gives it to the first job that might
 // fit, or that is entitled to a reservation and has no forecast.
 EvalPtr BatchQueue::scan(const State& state) {
-    if (auto* claimant = failed_claims_ < kFailedClaimsMax ? candidates_.next_claimant(state, now_) : nullptr) {
+    if (auto* claimant =
+            failed_claims_ < kFailedClaimsMax ? candidates_.next_claimant(state, now_) : nullptr) {
         auto eval = begin_turn(*claimant, false, state);
         jobs_.turn()->claims = true;
         return eval;
@@ -310,7 +311,8 @@ bool BatchQueue::holds_back(const EvalPtr& arrival) {
         if (!brings_new_work && !would_jump_queue) return false;
     }
     // A sysbatch job is not in the queue, but a covered job would evict it like any other borrower.
-    if (!jobs_.turn()->claims && (!is_batch || arrival->priority() > jobs_.turn()->waiting.priority)) return false;
+    if (!jobs_.turn()->claims && (!is_batch || arrival->priority() > jobs_.turn()->waiting.priority))
+        return false;
     arrivals_.push_back(arrival);
     return true;
 }
@@ -321,7 +323,8 @@ std::vector<EvalPtr> BatchQueue::next(const State& state, int64_t now) {
     // second case, the thread that reported the capacity calls next() again.
     if (jobs_.turn() || state.index < index_) return {};
     now_ = now;
-    const bool review = !reservations_.has_planned_renewals() && std::abs(now - reviewed_at_) >= kReviewIntervalNs;
+    const bool review =
+        !reservations_.has_planned_renewals() && std::abs(now - reviewed_at_) >= kReviewIntervalNs;
     if (review) {
         jobs_.order().forget_people();  // some may no longer wait
         for (const auto& [rank, waiting] : jobs_.ranked()) jobs_.order().add(waiting, waiting.job.get());

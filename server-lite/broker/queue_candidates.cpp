@@ -17,7 +17,7 @@ bool is_hopeless(const WaitingJob& waiting, const State& state) {
 }  // namespace
 
 bool QueueCandidates::might_fit(const WaitingJob& waiting, std::vector<FreedCapacity::Node>& freed,
-                           const State& state, int64_t now) {
+                                const State& state, int64_t now) {
     if (waiting.checked == freed_.epoch()) return false;
     if (freed_.anywhere_since(waiting.checked)) return true;
     const auto& eval = *waiting.eval;
@@ -28,7 +28,7 @@ bool QueueCandidates::might_fit(const WaitingJob& waiting, std::vector<FreedCapa
         const auto fits = [&](const Amounts& need) {
             // Services ignore most reservations.
             return is_service_eval(eval) ? node.free.covers(need)
-                                    : node.might_fit(need, {now, waiting.time_limit}, state);
+                                         : node.might_fit(need, {now, waiting.time_limit}, state);
         };
         return waiting.checked < node.epoch &&
                (waiting.needs.empty() || std::ranges::any_of(waiting.needs, fits)) &&
@@ -39,8 +39,8 @@ bool QueueCandidates::might_fit(const WaitingJob& waiting, std::vector<FreedCapa
 // Returns true for a covered job that has not been offered the capacity that was freed last.
 bool QueueCandidates::has_unchecked_claim(const WaitingJob& waiting, const State& state, int64_t now) {
     std::vector<FreedCapacity::Node> none;  // a claim does not depend on where capacity was freed
-    return waiting.checked != freed_.epoch() && !is_hopeless(waiting, state) && jobs_.is_covered(waiting, state) &&
-           might_fit(waiting, none, state, now);
+    return waiting.checked != freed_.epoch() && !is_hopeless(waiting, state) &&
+           jobs_.is_covered(waiting, state) && might_fit(waiting, none, state, now);
 }
 
 WaitingJob* QueueCandidates::next_claimant(const State& state, int64_t now) {
@@ -67,7 +67,8 @@ bool QueueCandidates::must_wait_for_claims(const model::Evaluation& eval, const 
     });
 }
 
-int64_t QueueCandidates::allocations_before_teammate(const WaitingJob& waiting, const State& state, int64_t now) {
+int64_t QueueCandidates::allocations_before_teammate(const WaitingJob& waiting, const State& state,
+                                                     int64_t now) {
     if (!waiting.job || !jobs_.order().has_rivals(*waiting.job)) return 0;
     const auto& job = *waiting.job;
     double gpus = 0;
@@ -75,7 +76,8 @@ int64_t QueueCandidates::allocations_before_teammate(const WaitingJob& waiting, 
     if (gpus == 0) return 0;
     const QueueRank own = jobs_.order().rank_of(waiting);
     auto freed = freed_.nodes(state);
-    for (auto it = jobs_.ranked().upper_bound(own); it != jobs_.ranked().end() && own.is_peer_of(it->first); ++it) {
+    for (auto it = jobs_.ranked().upper_bound(own); it != jobs_.ranked().end() && own.is_peer_of(it->first);
+         ++it) {
         const auto& other = it->second;
         const bool is_teammate = other.job && other.job->namespace_() == job.namespace_() &&
                                  other.job->submitter() != job.submitter();

@@ -28,12 +28,14 @@ std::vector<std::shared_ptr<const model::Forecast>> QueueReservations::all() {
     return out;
 }
 
-model::QueueContext QueueReservations::binding(const model::Evaluation& eval, const State& state, int64_t now) {
+model::QueueContext QueueReservations::binding(const model::Evaluation& eval, const State& state,
+                                               int64_t now) {
     model::QueueContext context;
     QueueEntry entry = jobs_.has_turn(eval.id())
                            ? QueueEntry(jobs_.turn()->waiting)
                            : jobs_.order().entry_for(std::make_shared<model::Evaluation>(eval), state, now);
-    if (is_service_eval(eval) && !jobs_.has_turn(eval.id())) entry.age_level = 0;  // running for long is not waiting
+    if (is_service_eval(eval) && !jobs_.has_turn(eval.id()))
+        entry.age_level = 0;  // running for long is not waiting
     const QueueRank rank = jobs_.order().rank_of(entry);
     const auto ns = state.namespaces.get(eval.namespace_());
     const bool respects_batch = !is_service_eval(eval) || (ns && ns->runs().queue_gpu_services());
@@ -64,7 +66,8 @@ void QueueReservations::clear() {
     promoted_.clear();
 }
 
-void QueueReservations::replace_forecast(WaitingJob& waiting, std::shared_ptr<const model::Forecast> forecast) {
+void QueueReservations::replace_forecast(WaitingJob& waiting,
+                                         std::shared_ptr<const model::Forecast> forecast) {
     const auto before = std::exchange(waiting.forecast, forecast);
     if (!before && !forecast) return;
     if (waiting.reserves())
@@ -127,15 +130,15 @@ WaitingJob* QueueReservations::next_outdated_holder(const State& state) {
 }
 
 void QueueReservations::plan_renewals(const State& state, int64_t now) {
-        std::vector<const WaitingJob*> unreserved;
-        for (const auto& [rank, waiting] : jobs_.ranked())
-            if (waiting.forecast && !waiting.reserves() && is_outdated(waiting, state, now))
-                unreserved.push_back(&waiting);
-        std::ranges::stable_sort(unreserved, {}, [](const WaitingJob* one) { return one->forecast->made_at(); });
-        unreserved.resize(std::min(unreserved.size(), kUnreservedPerReviewMax));
-        for (const auto* waiting : unreserved) renewals_.push_back(queued_job_id(*waiting->eval));
-        for (auto it = jobs_.ranked().rbegin(); it != jobs_.ranked().rend(); ++it)
-            if (it->second.reserves()) renewals_.push_back(it->first.job);
+    std::vector<const WaitingJob*> unreserved;
+    for (const auto& [rank, waiting] : jobs_.ranked())
+        if (waiting.forecast && !waiting.reserves() && is_outdated(waiting, state, now))
+            unreserved.push_back(&waiting);
+    std::ranges::stable_sort(unreserved, {}, [](const WaitingJob* one) { return one->forecast->made_at(); });
+    unreserved.resize(std::min(unreserved.size(), kUnreservedPerReviewMax));
+    for (const auto* waiting : unreserved) renewals_.push_back(queued_job_id(*waiting->eval));
+    for (auto it = jobs_.ranked().rbegin(); it != jobs_.ranked().rend(); ++it)
+        if (it->second.reserves()) renewals_.push_back(it->first.job);
 }
 
 WaitingJob* QueueReservations::next_renewal(const State& state, int64_t now) {

@@ -27,7 +27,8 @@ class QueueReservations {
     void reopen_demoted(const State& state);
 
     // Returns a job whose outdated reservation keeps a teammate from using the guarantee. The renewed
-    // reservation may leave it to that teammate, who would then evict any borrower that had started meanwhile.
+    // reservation may leave it to that teammate, who would then evict any borrower that had started
+    // meanwhile.
     WaitingJob* next_outdated_holder(const State& state);
     // Chooses the forecasts that next_renewal() goes through.
     void plan_renewals(const State& state, int64_t now);

@@ -69,7 +69,7 @@ std::vector<QueueEntry> WaitingJobs::entries(const State& state, const EvalPtr& 
 }
 
 void WaitingJobs::set_queue_position(model::Evaluation& eval,
-                                    const std::function<bool(const std::string&)>& counts) {
+                                     const std::function<bool(const std::string&)>& counts) {
     if (eval.status() != model::kEvalStatusBlocked || eval.triggered_by() == model::kTriggerMaxPlans) return;
     const JobId id = queued_job_id(eval);
     const QueueEntry unknown{.eval = std::make_shared<model::Evaluation>(eval),

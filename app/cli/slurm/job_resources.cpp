@@ -89,8 +89,9 @@ Status check_generic_resources(const Options& options, const JobRequest& job) {
     const auto types = job.offer.device_types();
     for (const auto& device : job.spec.devices)
         if (types && !std::ranges::contains(*types, device.name))
-            return options.invalid("gres", fmt::format("a device type of this cluster: {}",
-                                                       types->empty() ? "there is none" : join(*types, ", ")));
+            return options.invalid("gres",
+                                   fmt::format("a device type of this cluster: {}",
+                                               types->empty() ? "there is none" : join(*types, ", ")));
     return {};
 }
 

@@ -236,7 +236,7 @@ Result<std::vector<JobRow>> select_jobs(const Options& options, const std::vecto
     };
     DROVER_TRY(auto rows, find_jobs(ids, std::move(query)));
     std::erase_if(rows, [&](const JobRow& row) {
-        return lacks(states, row.state) || 
+        return lacks(states, row.state) ||
                std::ranges::all_of(split(row.partition(), ','), std::bind_front(lacks, pools)) ||
                lacks(accounts, row.run->namespace_()) ||
                (!nodes.empty() && std::ranges::find_first_of(nodes, row.nodes) == nodes.end());

@@ -8,9 +8,7 @@ std::span<const OptionRow> option_table() {
     constexpr std::string_view kJob = "sbatch srun salloc", kWithFiles = "sbatch srun", kAll = "all";
     static constexpr auto kRows = std::to_array<OptionRow>({
         {kJob, "account,A=", AtSubmission, "The namespace."},
-        {kJob, "partition,p=", AtSubmission,
-         "A partition of the namespace, or a node pool. Of several, the first that allows the time limit is "
-         "used, with a warning."},
+        {kJob, "partition,p=", AtSubmission, "Partitions of the namespace, or one node pool."},
         {kJob, "job-name,J= comment=", AtSubmission, ""},
         {kJob, "time,t=", Applied, "0 and UNLIMITED mean the namespace's default."},
         {kJob, "nodes,N= ntasks,n= ntasks-per-node,tasks-per-node= cpus-per-task,c=", Applied,

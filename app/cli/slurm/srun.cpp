@@ -71,7 +71,8 @@ Result<int> submit_attached(Call& call, const std::string& name, bool is_step) {
     spec.tty = is_step ? call.options.has("pty") : call.io.in_is_terminal && call.io.out_is_terminal;
     spec.session = spec.tty || (!call.options.has("input") && has_piped_input());
     spec.session_through_exec = spec.session && !job.offer.servers_are_current();
-    InterruptHandler interrupt(call.io, job.client, InterruptHandler::run(spec.id), InterruptHandler::OnTermination::Cancel);
+    InterruptHandler interrupt(call.io, job.client, InterruptHandler::run(spec.id),
+                               InterruptHandler::OnTermination::Cancel);
     const auto registered = register_run(call.io, job.client, spec, job.ns);
     interrupt.set_registered(registered.has_value());
     if (!registered) return registered.error();

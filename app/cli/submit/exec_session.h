@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// An interactive run below feature level 5, where a job cannot ask the init for a session. The task only holds
-// the resources, and the command runs through exec, so it ends with its connection.
+// An interactive run below feature level 5, where a job cannot ask the init for a session. The task only
+// holds the resources, and the command runs through exec, so it ends with its connection.
 #pragma once
 #include "cli/submit/run_spec.h"
 #include "cli/submit/run_watcher.h"

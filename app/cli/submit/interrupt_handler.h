@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cancels a run or a step at the first SIGINT, and for srun also at SIGTERM. A further SIGINT ends the process at once.
+// Cancels a run or a step at the first SIGINT, and for srun also at SIGTERM. A further SIGINT ends the
+// process at once.
 #pragma once
 #include <signal.h>
 

@@ -23,8 +23,9 @@ bool holds_run(const model::NodeSize& size, const RunSpec& spec) {
 // Names the constraints that the CLI and partitions write as their users know them.
 std::string describe_unmet(const std::string& requirement) {
     std::string attribute, names;
-    if (!RE2::FullMatch(requirement, R"(\$\{(node\.unique\.name|meta\.features)\} set_contains(?:_any)? (.*))",
-                        &attribute, &names))
+    if (!RE2::FullMatch(requirement,
+                        R"(\$\{(node\.unique\.name|meta\.features)\} set_contains(?:_any)? (.*))", &attribute,
+                        &names))
         return fmt::format("no node meets a requirement ({})", requirement);
     return attribute == "meta.features" ? "no node has the features " + names
                                         : "no suitable node is named " + replace_all(names, ",", " or ");

@@ -46,7 +46,8 @@ void require_compute_cards(const NodeOffer& offer, RunSpec& spec) {
         const auto& attributes = group.attributes();
         const int64_t memory_mb = attributes.contains("memory") ? attributes.at("memory").int_() : 0;
         for (auto& device : spec.devices) device.whole = device.whole || is_whole_match(device, group);
-        if (spec.gpus == 0 || !is_whole_match(gpu_request(spec), group) || memory_mb < least_gpu_memory_mb(spec))
+        if (spec.gpus == 0 || !is_whole_match(gpu_request(spec), group) ||
+            memory_mb < least_gpu_memory_mb(spec))
             continue;
         spec.whole_gpus = true;
         if (memory_mb > 0) (memory_mb <= kDisplayCardMbMax ? has_small : has_large) = true;

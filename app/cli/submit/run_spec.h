@@ -28,7 +28,7 @@ struct RunSpec {
     std::map<std::string, std::string> meta;
     std::string login;  // the submitter's user name on this machine
     std::string image;
-    bool session = false;  // the command gets this process's input
+    bool session = false;               // the command gets this process's input
     bool session_through_exec = false;  // below feature level 5
     bool tty = false;
     bool slurm_defaults = false;

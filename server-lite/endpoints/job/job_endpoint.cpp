@@ -94,7 +94,7 @@ cmd::Command edit_command(const State& state, const Caller& caller, const Job& j
     const auto stored = state.job(job.namespace_(), job.id());
     const auto person = person_of(state, caller);
     if (stored && !owns(person, *stored) && model::spec_changed(*stored, job))
-        note_foreign_change(state, caller, *stored, 
+        note_foreign_change(state, caller, *stored,
                             owns(person, job) ? "take over" : name_edit(*stored, job, action), command);
     return command;
 }
