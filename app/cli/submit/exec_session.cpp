@@ -96,15 +96,6 @@ void send_exit_code(api::Client& client, const std::string& alloc_id, int code) 
         static_cast<void>(run_alloc_call(**call, io));
 }
 
-// Returns the driver's reason if it could not start the command. The list of searched directories is dropped,
-// because a WebSocket's close message is too short for it.
-std::optional<std::string> start_failure(const Error& error) {
-    constexpr std::string_view kLead = "failed to start command: ";
-    const auto text = plain_error(error).message();
-    if (!text.starts_with(kLead)) return std::nullopt;
-    return text.substr(0, text.find(" (looked in")).substr(kLead.size());
-}
-
 // Waits for the run to end, and cancels it after `patience_ns`.
 Status end_terminal_run(api::Client& client, RunWatcher& watcher, int64_t patience_ns) {
     for (const int64_t deadline = mono_now() + patience_ns; !watcher.run().ended() && mono_now() < deadline;)
@@ -158,12 +149,6 @@ Status run_exec_session(Streams& io, api::Client& client, RunWatcher& watcher, c
             return end_terminal_run(client, watcher, kKeeperExitNs);
         }
         if (code.error().code() == Code::Cancelled) break;  // by the escape sequence
-        if (const auto reason = start_failure(code.error())) {
-            print_run_note(io,
-                           fmt::format("Cannot start {}. Check that the node or the -image has it", *reason));
-            send_exit_code(client, request.alloc_id, kExitNoResult);
-            return end_terminal_run(client, watcher, kKeeperExitNs);
-        }
         if (code.error().code() != Code::Unavailable || !io.in_is_terminal) {
             print_run_note(io,
                            fmt::format("The terminal session failed: {}",

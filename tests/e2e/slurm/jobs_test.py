@@ -133,9 +133,9 @@ class Jobs(unittest.TestCase):
 
     def test_a_joined_terminal_ends_with_its_job(self) -> None:
         number = self.start_training()
-        self.shell(f"""{{ echo 'tty >terminal'; sleep 60; }} 2>&- | {{ srun --jobid {number} --pty bash || touch ended; }} &
-                       until [ -s terminal ]; do sleep 0.1; done; scancel {number}
-                       until [ -e ended ]; do sleep 0.1; done; pkill -g 0 -x sleep""")
+        self.shell(f"""{{ echo 'tty >terminal'; until [ -e ended ]; do sleep 0.1; done; }} |
+                           {{ srun --jobid {number} --pty bash || touch ended; }} &
+                       until [ -s terminal ]; do sleep 0.1; done; scancel {number}; wait""")
         self.assertRegex((self.directory / "terminal").read_text(), "/dev/pts/")
 
     def test_a_job_in_an_image(self) -> None:
@@ -199,7 +199,7 @@ class HeldFeatureLevel(unittest.TestCase):
         with HeldCluster() as cluster:
             self.assertEqual(cluster.shell("echo piped | srun sh -c 'cat; exit 3'")[0], 3)
             self.assertIn("/dev/pts/", cluster.output("script -qec 'drover submit -tty tty' /dev/null < <(sleep 9)"))
-            first, second = cluster.output("for _ in 1 2; do sbatch --parsable -H -d singleton --wrap true; done").split()
+            first, second = (cluster.output("sbatch --parsable -H -d singleton --wrap true").strip() for _ in "12")
             self.assertIn(first, cluster.output(f"squeue -h -j {second} -o %E"))
 
 
