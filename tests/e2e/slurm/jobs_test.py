@@ -114,7 +114,7 @@ class Jobs(unittest.TestCase):
             wait_for(name, lambda name=name: "CANCELLED" in self.shell(f"sacct -nX -o State --name {name}"))
 
     def test_piped_input_outlives_the_agents_and_the_server(self) -> None:
-        script = """{ seq 200000; touch half; until [ -e go ]; do sleep 0.1; done; seq 200001 400000; } |
+        script = """{ seq 200000; touch half; until [ -e on ]; do sleep 0.1; done; seq 200001 400000; } |
                     srun %s sh -c 'touch $0; cat; exit 3' %s >%s.copy || [ $? = 3 ]; seq 400000 | cmp - %s.copy"""
         number = self.start_training()
         with ThreadPoolExecutor() as pool:
@@ -124,12 +124,12 @@ class Jobs(unittest.TestCase):
             agents = [self.cluster.server, *self.cluster.clients.values()]
             for agent in agents:
                 agent.stop(signal.SIGKILL)
-            (self.directory / "go").touch()
+            (self.directory / "on").touch()
             for agent in agents:
                 agent.start(ready=False)
             for done in results:
                 done.result()
-        self.shell(f"drover job wait {number}")
+        self.finish_training(number)
 
     def test_a_joined_terminal_ends_with_its_job(self) -> None:
         number = self.start_training()
