@@ -90,7 +90,8 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     waiting.exceeds_quota = waiting.quota_alone && waiting.job && exceeds_quota_alone(state, *waiting.job);
     const bool had_turn = jobs_.has_turn(eval->id());
     const bool has_progressed = had_turn && jobs_.turn()->waiting.since != waiting.since;
-    failed_claims_ += had_turn && jobs_.turn()->claims && !has_progressed;
+    const bool was_claiming = had_turn && jobs_.turn()->claims;
+    failed_claims_ += was_claiming && !has_progressed;
     EvalPtr other = jobs_.is_ranked(id) ? jobs_.find(id)->eval : nullptr;
     if (other && other->id() == eval->id()) other = nullptr;
     if (other && waits_since(*other) > waits_since(*eval)) {
@@ -130,8 +131,10 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     }
     // Skip the events of this call: the job's own reservation never held it back.
     queued.checked = up_to_date ? freed_.epoch() : attempt.epoch;
-    // An array that has stopped for its teammates can still claim what they leave.
-    if (queued.postponed && has_progressed) queued.checked = 0;
+    // An array that has stopped for its teammates can still claim what they leave. And what it has just placed
+    // may end before a teammate's reservation begins, which frees more of the guarantee for it.
+    const bool may_claim_more = queued.postponed || (was_claiming && queued.covered_since != 0);
+    if (may_claim_more && has_progressed) queued.checked = 0;
     return other;
 }
 

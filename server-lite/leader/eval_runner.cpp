@@ -6,6 +6,9 @@
 #include "server-lite/scheduler/scheduler.h"
 
 namespace drover::server {
+
+// Batch jobs get as many as services, because giving up costs them their place in the queue.
+constexpr int kPlanAttemptsMax = 5;
 namespace {
 
 // Records how long an evaluation took to process. Its time in the queue is recorded only if it was pending,
@@ -37,11 +40,10 @@ void EvalRunner::process(const EvalBroker::Delivery& delivery, const Planner& pl
     if (delivery.eval->status() == model::kEvalStatusBlocked &&
         evaluations_.blocked.release_above(delivery.eval->priority(), replica_.runtime.mono_now()))
         return broker.release(id, delivery.token, evaluations_.now());
-    const int attempts = attempts_max(delivery.eval->type());
     bool refused = false;
     const auto job = replica_.store.snapshot()->job(delivery.eval->namespace_(), delivery.eval->job_id());
     PlanThrottle::Turn turn;
-    for (int attempt = 0; attempt < attempts; ++attempt) {
+    for (int attempt = 0; attempt < kPlanAttemptsMax; ++attempt) {
         if (!turn && job && throttle_.needed_for(*job)) {
             // Time spent throttled must not trigger the nack timeout.
             if (!broker.pause(id, delivery.token)) return;
@@ -112,7 +114,7 @@ void EvalRunner::fail_eval(const EvalBroker::Delivery& delivery) {
     cmd::Command command;
     auto failed = *eval;
     failed.set_status(std::string(model::kEvalStatusFailed));
-    failed.set_status_description(fmt::format("maximum attempts reached ({})", attempts_max(eval->type())));
+    failed.set_status_description(fmt::format("maximum attempts reached ({})", kPlanAttemptsMax));
     auto next = blocked_eval(*eval, nullptr, replica_.store.snapshot()->index, replica_.runtime.new_uuid());
     next.set_triggered_by(std::string(model::kTriggerMaxPlans));
     next.set_status_description("created due to placement conflicts");

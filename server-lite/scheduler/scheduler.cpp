@@ -23,10 +23,6 @@
 
 namespace drover::server {
 
-int attempts_max(std::string_view eval_type) {
-    return model::runs_to_completion(eval_type) ? 2 : 5;
-}
-
 bool handles_trigger(std::string_view type, std::string_view trigger) {
     if (trigger == model::kTriggerScheduled) return false;
     if (type == model::kJobTypeService || type == model::kJobTypeBatch) return true;

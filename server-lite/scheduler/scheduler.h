@@ -45,8 +45,6 @@ bool still_waits(const model::Evaluation& eval, const Decision& decision);
 // Returns true if the evaluation would start a sysbatch job on further nodes, or wait for their capacity.
 bool finds_further_nodes(StatePtr state, const model::Evaluation& eval, int64_t now);
 
-// How often a worker tries before it gives up.
-int attempts_max(std::string_view eval_type);
 // Whether this kind of evaluation reason is known for the type.
 bool handles_trigger(std::string_view eval_type, std::string_view trigger);
 
