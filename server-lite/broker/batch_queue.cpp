@@ -90,8 +90,7 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     waiting.exceeds_quota = waiting.quota_alone && waiting.job && exceeds_quota_alone(state, *waiting.job);
     const bool had_turn = jobs_.has_turn(eval->id());
     const bool has_progressed = had_turn && jobs_.turn()->waiting.since != waiting.since;
-    const bool was_claiming = had_turn && jobs_.turn()->claims;
-    failed_claims_ += was_claiming && !has_progressed;
+    failed_claims_ += had_turn && jobs_.turn()->claims && !has_progressed;
     EvalPtr other = jobs_.is_ranked(id) ? jobs_.find(id)->eval : nullptr;
     if (other && other->id() == eval->id()) other = nullptr;
     if (other && waits_since(*other) > waits_since(*eval)) {
@@ -128,13 +127,14 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
         reservations_.replace_forecast(queued, attempt.forecast);
         queued.basis = forecast_basis(*attempt.forecast, state);
         queued.nodes_index = state.table(TableId::Nodes);
+        // Even an unchanged reservation now counts on the end of the quota's newest allocations, and so holds
+        // less of the guarantee.
+        if (reservations_.defers_claim(queued, state)) reopen(*queued.forecast);
     }
     // Skip the events of this call: the job's own reservation never held it back.
     queued.checked = up_to_date ? freed_.epoch() : attempt.epoch;
-    // An array that has stopped for its teammates can still claim what they leave. And what it has just placed
-    // may end before a teammate's reservation begins, which frees more of the guarantee for it.
-    const bool may_claim_more = queued.postponed || (was_claiming && queued.covered_since != 0);
-    if (may_claim_more && has_progressed) queued.checked = 0;
+    // An array that has stopped for its teammates can still claim what they leave.
+    if (queued.postponed && has_progressed) queued.checked = 0;
     return other;
 }
 

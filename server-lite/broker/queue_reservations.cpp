@@ -92,8 +92,6 @@ void QueueReservations::outdate_in_quota(const std::string& quota) {
             waiting.basis = 0;
 }
 
-// Returns true if the job's reservation holds a guarantee that another job of its quota could claim. A
-// borrower that took the reserved capacity would end that hold, and be evicted by the other job at once.
 bool QueueReservations::defers_claim(const WaitingJob& holder, const State& state) {
     if (!holder.reserves() || !holder.forecast->holds_guarantee()) return false;
     const auto could_claim = [&](const WaitingJob& other) {

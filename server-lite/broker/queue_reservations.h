@@ -26,6 +26,9 @@ class QueueReservations {
     // Offers reserved capacity again to the jobs that a reservation from further back no longer binds.
     void reopen_demoted(const State& state);
 
+    // Returns true if the job's reservation holds a guarantee that another job of its quota could claim. A
+    // borrower that took the reserved capacity would end that hold, and be evicted by the other job at once.
+    bool defers_claim(const WaitingJob& holder, const State& state);
     // Returns a job whose outdated reservation keeps a teammate from using the guarantee. The renewed
     // reservation may leave it to that teammate, who would then evict any borrower that had started
     // meanwhile.
@@ -36,7 +39,6 @@ class QueueReservations {
     WaitingJob* next_renewal(const State& state, int64_t now);
 
  private:
-    bool defers_claim(const WaitingJob& holder, const State& state);
     Precedence precedence_of(const WaitingJob* waiting, const State& state);
 
     WaitingJobs& jobs_;

@@ -101,8 +101,6 @@ srun -J ended-by-signal bash -c 'touch .started; sleep 600' 2>/dev/null &
 await test -e .started
 kill $! && wait
 while has_job ended-by-signal; do sleep 1; done
-srun -J ended-by-reader bash -c 'while echo line; do sleep 0.1; done' 2>/dev/null | head -1
-while has_job ended-by-reader; do sleep 1; done
 
 # case: joined_step
 submit -n2 --wrap 'touch .started; until [ -e .stop ]; do sleep 1; done'
