@@ -74,7 +74,8 @@ std::optional<int64_t> parse_slurm_date(const std::string& text, Tense tense) {
         return now + count * kUnits.at(unit);
     const auto& written = kNamedTimes.contains(text) ? kNamedTimes.at(text) : text;
     for (const std::string format :
-         {"%Y-%m-%dT%T", "%Y-%m-%dT%R", "%Y-%m-%d", "%m/%d/%y", "%m/%d", "%T", "%R", "today", "tomorrow"}) {
+         {"%Y-%m-%dT%T", "%Y-%m-%dT%R", "%Y-%m-%d", "%m/%d/%y", "%m/%d/%y-%T", "%m/%d/%y-%R", "%m/%d",
+          "%m/%d-%T", "%m/%d-%R", "%m.%d.%y", "%m.%d", "%m%d%y", "%m%d", "%T", "%R", "today", "tomorrow"}) {
         std::tm time{};
         ::localtime_r(&now, &time);
         time.tm_hour = time.tm_min = time.tm_sec = 0;

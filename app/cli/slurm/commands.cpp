@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/slurm/commands.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <filesystem>
 
 #include "base/strings.h"
@@ -78,6 +81,13 @@ int run_slurm(const std::vector<std::string>& words, Streams& io) {
     return code.value_or(kExitError);
 }
 
+bool writes_errors_into_output_pipe() {
+    struct stat out {
+    }, err{};
+    return ::fstat(STDOUT_FILENO, &out) == 0 && ::fstat(STDERR_FILENO, &err) == 0 && S_ISFIFO(out.st_mode) &&
+           out.st_dev == err.st_dev && out.st_ino == err.st_ino;
+}
+
 }  // namespace
 
 void Call::warn(std::string_view text) const {
@@ -93,8 +103,15 @@ void Call::report(const Error& error) const {
 
 Status Call::review(bool is_step) const {
     DROVER_TRY(const auto warnings, options.review(is_step));
+    // As in `job=$(sbatch x 2>&1 | awk ...)`. Slurm prints nothing for these options, so scripts rely on
+    // that.
+    if (command == "sbatch" && writes_errors_into_output_pipe()) return {};
     for (const auto& text : warnings) warn(text);
     return {};
+}
+
+std::string namespace_of_account(const std::string& account) {
+    return replace_all(replace_all(account, "_", "-"), ".", "-");
 }
 
 Result<api::Client> connect_to(const std::string& ns) {

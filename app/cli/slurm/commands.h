@@ -21,6 +21,8 @@ struct Call {
 
 // An empty name selects the user's default namespace.
 Result<api::Client> connect_to(const std::string& ns);
+// A namespace's name has dashes in place of an account's underscores and dots.
+std::string namespace_of_account(const std::string& account);
 
 Result<int> sbatch(Call& call);
 Result<int> srun(Call& call);

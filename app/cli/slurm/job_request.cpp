@@ -70,8 +70,15 @@ void read_partitions(const Call& call, JobRequest& job) {
     if (spec.pool.empty()) spec.pool = model::pool_of(job.ns);
     std::erase(names, partition_name(spec));
     const int64_t limit = effective_time_limit(spec, job.ns);
+    if (call.options.has("time") && spec.time_limit_ns == 0 && limit > 0)
+        call.warn(fmt::format("--time={} gives the default limit, {}.", call.options.text("time"),
+                              slurm_duration(limit, true)));
     for (const auto& name : names)
-        if (is_too_short(name, limit))
+        if (spec.partition.empty() || !model::find_partition(job.ns, name))
+            call.warn(fmt::format("only {} is used, because {} is not a partition of namespace {:?}.",
+                                  partition_name(spec), spec.partition.empty() ? spec.pool : name,
+                                  job.ns.name()));
+        else if (is_too_short(name, limit))
             call.warn(fmt::format("partition {} is not used, because its time limit is too short.", name));
         else if (const auto joined = spec.partition + "," + name; model::find_partition(job.ns, joined))
             spec.partition = joined;
@@ -197,7 +204,7 @@ Result<int64_t> time_option(const Options& options) {
 Result<JobRequest> prepare_job(const Call& call, const std::string& default_name) {
     const auto& options = call.options;
     DROVER_CHECK(call.review());
-    DROVER_TRY(auto client, connect_to(options.text("account")));
+    DROVER_TRY(auto client, connect_to(namespace_of_account(options.text("account"))));
     auto ns = read_run_namespace(client);
     if (!ns && options.has("account") && ns.error().code() == Code::NotFound)
         return options.invalid("account", "one of the namespaces that `drover namespace list` shows");

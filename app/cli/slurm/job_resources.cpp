@@ -44,16 +44,18 @@ Status size_nodes(const Call& call, JobRequest& job, NodeSize& node) {
     spec.cores = node.cpus;
     spec.gpus = node.gpus;
     DROVER_TRY(spec.memory_mb, requested_memory_mb(call.options, node, spec));
-    if (spec.whole_nodes && job.offer.take_whole_nodes(spec)) {
+    const bool is_whole = spec.whole_nodes && job.offer.take_whole_nodes(spec);
+    if (is_whole || (spec.whole_nodes && job.offer.take_smallest_whole_node(spec))) {
         node = {spec.cores, spec.gpus};
         // An amount for each CPU or GPU counts for all of the node's, as far as its memory goes.
         DROVER_TRY(const int64_t scaled_mb, requested_memory_mb(call.options, node, spec));
         spec.memory_mb = std::max(spec.memory_mb, std::min(scaled_mb, job.offer.least_memory_mb(spec)));
-    } else if (spec.whole_nodes) {
-        call.warn(fmt::format(
-            "--exclusive finds no whole nodes for the job, so it gets {} CPUs and {} GPUs on each.",
-            node.cpus, node.gpus));
     }
+    if (spec.whole_nodes && !is_whole)
+        call.warn(fmt::format(
+            "--exclusive finds too few equal nodes, so the job gets {} CPUs and {} GPUs on each, and shares "
+            "larger nodes.",
+            node.cpus, node.gpus));
     if (spec.on_host) spec.cores = 0;
     if (spec.memory_mb == 0 && wants_all_memory(call.options)) {
         spec.memory_mb = job.offer.least_memory_mb(spec);

@@ -229,8 +229,9 @@ Result<std::vector<JobRow>> select_jobs(const Options& options, const std::vecto
     if (options.has("name")) query.emplace_back("names", options.text("name"));
     DROVER_TRY(const auto states, selected_states(options));
     DROVER_TRY(const auto nodes, expand_host_list(options.text("nodelist")));
-    const auto pools = options.list("partition"),
-               accounts = options.list(options.has("accounts") ? "accounts" : "account");
+    const auto pools = options.list("partition");
+    auto accounts = options.list(options.has("accounts") ? "accounts" : "account");
+    std::ranges::transform(accounts, accounts.begin(), namespace_of_account);
     const auto lacks = [](const auto& list, const auto& item) {
         return !list.empty() && std::ranges::count(list, item) == 0;
     };

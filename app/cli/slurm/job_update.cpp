@@ -7,6 +7,8 @@
 #include "cli/slurm/columns.h"
 #include "cli/slurm/job_rows.h"
 #include "cli/submit/run_spec.h"
+#include "cli/submit/run_submission.h"
+#include "model/partitions.h"
 #include "proto/cluster/cluster.pb.h"
 
 namespace drover::cli::slurm {
@@ -16,11 +18,28 @@ Error invalid_setting(const std::string& key, const std::string& value, std::str
     return make_error(Code::InvalidArgument, "{} is {:?}, expected {}", key, value, expected);
 }
 
+// A job without a limit would get the default one, which it may have exceeded already.
+Result<int64_t> longest_time_limit(const Call& call, api::Client& client, const model::Job& job) {
+    constexpr int64_t kYearNs = int64_t{365} * 24 * kHour;
+    DROVER_TRY(const auto ns, read_run_namespace(client));
+    const auto limits = model::run_limits_in(ns, job.partition());
+    int64_t longest = limits.max_time_limit();
+    if (longest == 0 && limits.default_time_limit() == 0) return 0;
+    if (longest == 0) longest = kYearNs;
+    for (const auto& group : job.task_groups()) longest = std::max(longest, group.max_run_duration());
+    call.warn(fmt::format("the job must have a time limit, so it gets {}.", slurm_duration(longest, true)));
+    return longest;
+}
+
+bool is_unlimited(const std::string& value) {
+    return to_upper(value) == "UNLIMITED" || to_upper(value) == "INFINITE";
+}
+
 // Accepts "+30" and "-30", and the same for the keys "TimeLimit+" and "TimeLimit-".
-Status update_time_limit(const std::string& value, model::TaskGroup& group) {
+Status update_time_limit(const std::string& value, int64_t longest, model::TaskGroup& group) {
     const bool is_relative = value.starts_with('+') || value.starts_with('-');
-    if (to_upper(value) == "UNLIMITED" || to_upper(value) == "INFINITE") {
-        group.clear_max_run_duration();
+    if (is_unlimited(value)) {
+        longest > 0 ? group.set_max_run_duration(longest) : group.clear_max_run_duration();
         return {};
     }
     const int64_t amount = parse_time_limit(value.substr(is_relative ? 1 : 0));
@@ -35,11 +54,14 @@ Status update_time_limit(const std::string& value, model::TaskGroup& group) {
     return {};
 }
 
-Status update_setting(const std::string& key, const std::string& value, model::Job& job) {
+Status update_setting(const Call& call, api::Client& client, const std::string& key, const std::string& value,
+                      model::Job& job) {
     const auto name = to_lower(key);
     const int64_t number = parse_int(value).value_or(-1);
     if (name == "timelimit" || name == "time") {
-        for (auto& group : *job.mutable_task_groups()) DROVER_CHECK(update_time_limit(value, group));
+        DROVER_TRY(const int64_t longest,
+                   is_unlimited(value) ? longest_time_limit(call, client, job) : Result<int64_t>(0));
+        for (auto& group : *job.mutable_task_groups()) DROVER_CHECK(update_time_limit(value, longest, group));
     } else if (name == "priority") {
         if (number < 1)
             return invalid_setting(key, value, "a positive number. To hold a job: scontrol hold JOB");
@@ -121,7 +143,7 @@ Status update_run(const Call& call, const model::Run& run,
     auto& job = *request.mutable_job();
     DROVER_CHECK(client.get_message(job_path(run.job_id()), job));
     const auto before = job;
-    for (const auto& [key, value] : settings) DROVER_CHECK(update_setting(key, value, job));
+    for (const auto& [key, value] : settings) DROVER_CHECK(update_setting(call, client, key, value, job));
     if (!client.get_message(job_path(run.job_id(), "/submission"), *request.mutable_submission(),
                             {{"version", std::to_string(job.version())}}) ||
         !update_source(before, job, *request.mutable_submission()->mutable_source()))

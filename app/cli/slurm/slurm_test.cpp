@@ -12,10 +12,12 @@
 #include "base/files.h"
 #include "base/number_list.h"
 #include "base/sys/session_link.h"
+#include "cli/slurm/columns.h"
 #include "cli/slurm/job_fields.h"
 #include "cli/slurm/pmi_server.h"
 #include "cli/slurm/step_channel.h"
 #include "cli/slurm/step_plan.h"
+#include "cli/submit/node_offer.h"
 
 namespace drover::cli::slurm {
 namespace {
@@ -99,6 +101,34 @@ TEST(SlurmShape, AJobGetsAtLeastWhatItAsksFor) {
     }
     EXPECT_THAT(shape_job(read_counts(parsed("sbatch", "-n40")).value(), nodes).value().tasks,
                 ElementsAre(14, 13, 13));
+}
+
+TEST(SlurmShape, AnExclusiveJobOnUnequalNodesGetsTheSmallestOnesSize) {
+    cluster::NodeSizesResponse response;
+    for (const int64_t cores : {32, 64, 128}) {
+        auto& size = *response.add_sizes();
+        size.set_nodes(1);
+        size.set_cores(cores);
+        size.set_reservable_cores(cores);
+        size.set_gpus(8);
+        size.set_memory_mb(cores * 1000);
+    }
+    const NodeOffer offer(response);
+    RunSpec spec;
+    spec.nodes = 2;
+    EXPECT_FALSE(offer.take_whole_nodes(spec));
+    ASSERT_TRUE(offer.take_smallest_whole_node(spec));
+    EXPECT_THAT((std::array{spec.cores, spec.gpus, spec.memory_mb}), ElementsAre(64, 8, 64'000));
+    spec.nodes = 4;
+    EXPECT_FALSE(offer.take_smallest_whole_node(spec));
+}
+
+TEST(SlurmOptions, DatesAndAccountsHaveSeveralSpellings) {
+    const auto expected = parse_slurm_date("2027-01-02", Tense::Past);
+    ASSERT_TRUE(expected);
+    for (const char* text : {"010227", "01/02/27", "01.02.27", "01/02/27-00:00"})
+        EXPECT_EQ(parse_slurm_date(text, Tense::Past), expected) << text;
+    EXPECT_EQ(namespace_of_account("m3562_g.a"), "m3562-g-a");
 }
 
 TEST(SlurmShape, OnlyASegmentMakesAJobWaitForATopology) {

@@ -3,6 +3,8 @@
 
 #include <re2/re2.h>
 
+#include <ranges>
+
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
@@ -130,6 +132,21 @@ bool NodeOffer::take_whole_nodes(RunSpec& spec) const {
     if (spec.memory_mb == 0) spec.memory_mb = best->memory_mb();
     spec.constraints.push_back({"attr.cpu.reservablecores", "=", std::to_string(best->reservable_cores())});
     return true;
+}
+
+bool NodeOffer::take_smallest_whole_node(RunSpec& spec) const {
+    for (const auto& size : sizes() | std::views::reverse) {
+        auto larger = spec;
+        larger.cores = size.cores();
+        larger.gpus = size.gpus();
+        if (larger.memory_mb == 0) larger.memory_mb = least_memory_mb(larger);
+        if (!holds_run(size, spec) || size.cores() == 0 ||
+            count_nodes([&](const auto& other) { return holds_run(other, larger); }) < spec.nodes)
+            continue;
+        spec = std::move(larger);
+        return true;
+    }
+    return false;
 }
 
 }  // namespace drover::cli

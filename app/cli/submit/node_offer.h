@@ -9,6 +9,8 @@ namespace drover::cli {
 
 class NodeOffer {
  public:
+    NodeOffer() = default;
+    explicit NodeOffer(cluster::NodeSizesResponse response) : response_(std::move(response)) {}
     // Uses the run's placement and the kinds of its devices, but not its size. With `without_services`, the
     // sizes are what the run can wait for.
     static Result<NodeOffer> read(api::Client& client, const model::Namespace& ns, RunSpec spec,
@@ -29,6 +31,8 @@ class NodeOffer {
     // Enlarges the run to the most common size that holds it, and keeps it off nodes with more cores. A
     // `memory_mb` of 0 becomes all. Returns false if too few nodes hold it.
     bool take_whole_nodes(RunSpec& spec) const;
+    // For nodes that differ: enlarges the run to the largest size that enough of them have at least.
+    bool take_smallest_whole_node(RunSpec& spec) const;
 
  private:
     void read_devices_of_nodes(api::Client& client, const std::string& pool);

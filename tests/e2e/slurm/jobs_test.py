@@ -158,7 +158,12 @@ class Jobs(unittest.TestCase):
         update = f"scontrol update job={number}"
         self.assertIn('partition "debug" allows at most 30m', self.shell(f"! {update} TimeLimit=60"))
         self.shell(f"DROVER_TOKEN={self.cluster.server.token} {update} TimeLimit=60")
+        self.assertIn("it gets 1:00:00", self.shell(f"{update} TimeLimit=UNLIMITED"), "it is never shortened")
         self.assertRegex(self.shell(f"{update} Priority=20; drover runs {number}; scancel {number}"), "set time limit")
+
+    def test_an_ignored_option_does_not_spoil_the_job_number(self) -> None:
+        self.assertIn("warning", self.shell("sbatch -QW --mail-type=END --wrap true"))
+        self.assertRegex(self.shell("sbatch -W --mail-type=END --wrap true 2>&1 | awk '{ print $NF }'"), r"\A\d+\Z")
 
     def test_a_memory_kill_on_the_second_node_fails_the_job(self) -> None:
         number = self.shell("sbatch --parsable -N2 --mem=64M --wrap 'srun -r1 -n1 tail /dev/zero | cat'")
