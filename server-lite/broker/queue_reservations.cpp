@@ -24,6 +24,7 @@ bool is_outdated(const WaitingJob& waiting, const State& state, int64_t now) {
 
 std::vector<std::shared_ptr<const model::Forecast>> QueueReservations::all() {
     std::vector<std::shared_ptr<const model::Forecast>> out;
+    out.reserve(reserving_.size());
     for (const auto& id : reserving_) out.push_back(jobs_.find(id)->forecast);
     return out;
 }
@@ -68,20 +69,21 @@ void QueueReservations::clear() {
 
 void QueueReservations::replace_forecast(WaitingJob& waiting,
                                          std::shared_ptr<const model::Forecast> forecast) {
-    const auto before = std::exchange(waiting.forecast, forecast);
-    if (!before && !forecast) return;
+    const auto before = std::exchange(waiting.forecast, std::move(forecast));
+    const auto& after = waiting.forecast;
+    if (!before && !after) return;
     if (waiting.reserves())
         reserving_.insert(queued_job_id(*waiting.eval));
     else
         reserving_.erase(queued_job_id(*waiting.eval));
-    if (before && forecast && same_reservation(*before, *forecast)) return;
+    if (before && after && same_reservation(*before, *after)) return;
     if (before) reopen_(*before);
     // Later reservations on the same nodes were planned around the old one.
     for (const auto& id : reserving_) {
         auto& other = *jobs_.find(id);
         if (other.forecast && jobs_.order().rank_of(waiting) < jobs_.order().rank_of(other) &&
             ((before && share_capacity(*before, *other.forecast)) ||
-             (forecast && share_capacity(*forecast, *other.forecast))))
+             (after && share_capacity(*after, *other.forecast))))
             other.basis = 0;
     }
 }

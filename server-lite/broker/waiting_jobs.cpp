@@ -52,6 +52,7 @@ QueueTurn& WaitingJobs::begin_turn(WaitingJob& waiting) {
 
 std::vector<QueueEntry> WaitingJobs::entries(const State& state, const EvalPtr& planned, int64_t now) const {
     std::vector<QueueEntry> out;
+    out.reserve(queue_.size() + 2);  // with the turn and the planned job
     for (const auto& [rank, waiting] : queue_) out.push_back(waiting);
     const auto insert = [&](const QueueEntry& entry) {
         std::erase_if(out, [&](const QueueEntry& other) {
