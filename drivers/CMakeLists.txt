@@ -33,7 +33,7 @@ drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUB
     bundle/user_namespace.cpp
     bundle/work_dir.cpp
 )
-drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_bundle
+drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS base_containers drivers_bundle
   SRCS
     container/container_devices.cpp
     container/container_mounts.cpp

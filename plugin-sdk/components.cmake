@@ -32,6 +32,6 @@ endfunction()
 drover_sdk_component(CDI drover_drivers_cdi drover_cdi)
 drover_sdk_component(Container drover_sdk_container drover_drivers_bundle drover_drivers_common drover_cdi)
 drover_sdk_component(Images drover_sdk_images drover_drivers_images drover_drivers_registry drover_drivers_common
-  drover_http drover_tls drover_crypto drover_beast drover_asio)
+  drover_base_containers drover_http drover_tls drover_crypto drover_beast drover_asio)
 install(FILES ${PROJECT_SOURCE_DIR}/cmake/DroverPluginSDKComponent.cmake DESTINATION lib/cmake/DroverPluginSDK
   COMPONENT plugin-sdk)

@@ -143,9 +143,15 @@ Status check_mount_targets(const sdk::TaskConfig& task, const Bundle& bundle) {
 Result<std::string> find_in_container(const std::string& command, const sdk::TaskConfig& task,
                                       const std::vector<ViewEntry>& view, const Bundle& bundle) {
     auto path = task.env.find("PATH");
-    return find_command(command, "/local", bundle.work_dir,
-                        path == task.env.end() ? kDefaultPath : path->second, view, std::nullopt,
-                        task.task_dir());
+    auto found =
+        find_command(command, "/local", bundle.work_dir, path == task.env.end() ? kDefaultPath : path->second,
+                     view, std::nullopt, task.task_dir());
+    if (found || found.error().code() != Code::NotFound) return found;
+    return make_error(
+        Code::NotFound,
+        "{}. Of the node's files, the task sees only system directories such as /usr; bring others "
+        "with an artifact, a template or a volume",
+        found.error().message());
 }
 
 sdk::Capabilities ContainerDriver::capabilities() const {

@@ -83,27 +83,22 @@ Status check_propagation(const std::string& target, const std::string& options,
 // "host:container[:options]"
 Status add_volume(const sdk::TaskConfig& task, const std::string& text, const DockerTaskConfig& config,
                   const DockerPluginConfig& plugin, const ContainerFacts& facts, ContainerSpec& spec) {
-    auto parts = split(text, ':');
-    if (parts.size() < 2 || parts.size() > 3 || parts[0].empty() || parts[1].empty())
-        return invalid(fmt::format(
-            "volumes: expected \"host:container\" or \"host:container:options\", found \"{}\"", text));
-    if (parts[1][0] != '/')
-        return invalid(fmt::format("volumes: \"{}\" in \"{}\" is not an absolute path", parts[1], text));
-    const std::string options = labelled(parts.size() == 3 ? parts[2] : "", plugin);
-    DROVER_CHECK(check_propagation(parts[1], options, config, plugin));
+    DROVER_TRY(const auto bind, parse_container_volume(text));
+    const std::string options = labelled(bind.options, plugin);
+    DROVER_CHECK(check_propagation(bind.target, options, config, plugin));
     if (!config.volume_driver.empty()) {
-        if (facts.namespaced_volumes && parts[0][0] != '/')
-            DROVER_CHECK(check_volume_name(parts[0]).context("volumes"));
+        if (facts.namespaced_volumes && bind.source[0] != '/')
+            DROVER_CHECK(check_volume_name(bind.source).context("volumes"));
         else if (!plugin.volumes_enabled())
             return Error(Code::PermissionDenied,
                          "volume_driver: volumes are not enabled on this agent; only the allocation's "
                          "directories can be mounted (volumes.enabled)");
-        spec.binds.push_back({parts[0], parts[1], options});
+        spec.binds.push_back({bind.source, bind.target, options});
         return {};
     }
-    DROVER_TRY(std::string source, host_path(task, parts[0], plugin, "volumes"));
+    DROVER_TRY(std::string source, host_path(task, bind.source, plugin, "volumes"));
     DROVER_TRY(source, bind_source(source, facts));
-    spec.binds.push_back({source, parts[1], options});
+    spec.binds.push_back({source, bind.target, options});
     return {};
 }
 
@@ -119,8 +114,7 @@ Result<DockerMount> bind_mount(const sdk::TaskConfig& task, const DockerMount& m
 
 Result<DockerMount> job_mount(const sdk::TaskConfig& task, const DockerMount& mount,
                               const DockerPluginConfig& plugin, const ContainerFacts& facts) {
-    if (mount.target.empty() || mount.target[0] != '/')
-        return invalid(fmt::format("mount: target: \"{}\" is not an absolute path", mount.target));
+    DROVER_CHECK(check_container_mount_target(mount.target));
     if (mount.type == "bind") return bind_mount(task, mount, plugin, facts);
     if (mount.type == "tmpfs") {
         if (!mount.source.empty())

@@ -145,13 +145,8 @@ Status check_namespaces(const DockerTaskConfig& config, const DockerPluginConfig
 
 Status add_ulimits(const DockerTaskConfig& config, ContainerSpec& spec) {
     for (const auto& [name, text] : config.ulimit) {
-        auto parts = split(text, ':');
-        auto soft = parse_int(parts[0]);
-        auto hard = parts.size() > 1 ? parse_int(parts[1]) : soft;
-        if (parts.size() > 2 || !soft || !hard)
-            return invalid(
-                fmt::format("ulimit.{}: expected \"soft\" or \"soft:hard\", found \"{}\"", name, text));
-        spec.ulimits.push_back({name, *soft, *hard});
+        DROVER_TRY(auto limit, parse_container_ulimit(name, text));
+        spec.ulimits.push_back(std::move(limit));
     }
     return {};
 }
@@ -170,7 +165,12 @@ Status add_ports(const sdk::TaskConfig& task, const DockerTaskConfig& config, Co
     };
     for (const std::string& label : config.ports) {
         const sdk::PortMapping* port = find_port(task, label);
-        if (!port) return invalid(fmt::format("ports: the group's network has no port \"{}\"", label));
+        if (!port) {
+            std::vector<std::string> labels;
+            std::ranges::transform(task.resources.ports, std::back_inserter(labels),
+                                   &sdk::PortMapping::label);
+            return unknown_container_port(label, labels);
+        }
         publish(port->to > 0 ? port->to : port->host_port, port->host_ip, port->host_port);
     }
     std::map<std::string, int32_t> unknown = config.port_map;
@@ -198,7 +198,7 @@ Status add_network(const sdk::TaskConfig& task, const DockerTaskConfig& config, 
         return {};
     }
     const std::string mode = config.network_mode.empty() ? "default" : config.network_mode;
-    const bool shared = mode == "host" || starts_with(mode, "container:");
+    const bool shared = shares_container_network(mode);
     spec.network_mode = mode;
     if (!shared) DROVER_CHECK(add_ports(task, config, spec));
     if ((!shared && mode != "none") || config.mac_address.empty()) return {};
@@ -276,9 +276,7 @@ Status add_command(const DockerTaskConfig& config, ContainerSpec& spec) {
     }
     if (!config.command.empty()) spec.command.push_back(config.command);
     spec.command.insert(spec.command.end(), config.args.begin(), config.args.end());
-    if (!config.work_dir.empty() && config.work_dir[0] != '/')
-        return invalid(fmt::format("work_dir: must be an absolute path, found \"{}\"", config.work_dir));
-    return {};
+    return check_container_work_dir(config.work_dir);
 }
 
 }  // namespace

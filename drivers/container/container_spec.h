@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/container_options.h"
 #include "base/result.h"
 #include "cdi/spec.h"
 #include "drivers/common/alloc_files.h"
@@ -42,15 +43,6 @@ struct ContainerFacts {
     cdi::Edits cdi_edits = {};  // for the driver to apply if the daemon does not support CDI
 };
 
-// An entry of `volumes`, or one of the task's own directories. A missing source is created.
-struct ContainerBind {
-    std::string source, target;
-    std::string options;  // separated by commas: "ro,z"
-};
-struct ContainerUlimit {
-    std::string name;
-    int64_t soft = 0, hard = 0;  // -1: unlimited
-};
 // Published for both TCP and UDP.
 struct ContainerPort {
     std::string host_ip;

@@ -4,13 +4,13 @@
 #include <sys/stat.h>
 
 #include "base/files.h"
+#include "base/image_ref.h"
 #include "base/json.h"
 #include "drivers/container/container_spec.h"
 #include "drivers/container/image_config.h"
 #include "drivers/docker/docker_request.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/engine.h"
-#include "drivers/images/image_ref.h"
 #include "drivers/images/registry_auth.h"
 #include "plugin-sdk/wire/msgpack.h"
 

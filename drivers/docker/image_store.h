@@ -14,9 +14,9 @@
 #include <set>
 #include <string>
 
+#include "base/image_ref.h"
 #include "drivers/container/docker_config.h"
 #include "drivers/docker/engine.h"
-#include "drivers/images/image_ref.h"
 #include "drover/types.h"
 
 namespace drover::drivers {

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-# Image names and credentials, which the docker driver uses without the store.
-drover_room(NAME drivers_registry ROOM drivers DEPS base plugin-sdk SUBS drivers_common
+# Credentials, which the docker driver uses without the store.
+drover_room(NAME drivers_registry ROOM drivers DEPS base plugin-sdk SUBS base_containers drivers_common
   SRCS
-    image_ref.cpp
     registry_auth.cpp
 )
 pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
@@ -41,8 +40,3 @@ drover_room(NAME sdk_images ROOM drivers DEPS base plugin-sdk SUBS drivers_image
 drover_test(NAME sdk_images SRCS sdk_store_test.cpp LIBS Drover::Images)
 drover_test(NAME image_formats SRCS formats_test.cpp LIBS drover_drivers_images)
 drover_fuzz(NAME image INPUT_KIB 4096 SRCS image_fuzz.cpp LIBS drover_drivers_images SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/image)
-drover_fuzz(NAME image_ref DEPS base
-  SRCS
-    image_ref.cpp
-    image_ref_fuzz.cpp
-)

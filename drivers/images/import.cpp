@@ -12,8 +12,8 @@
 #include <memory>
 
 #include "base/files.h"
+#include "base/image_ref.h"
 #include "base/json.h"
-#include "drivers/images/image_ref.h"
 #include "drivers/images/limits.h"
 
 namespace drover::drivers::images {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "drivers/images/image_ref.h"
+#include "base/image_ref.h"
 #include "http/tls.h"
 
 namespace drover::drivers::images {

@@ -7,8 +7,8 @@
 #include <map>
 #include <string>
 
+#include "base/image_ref.h"
 #include "base/result.h"
-#include "drivers/images/image_ref.h"
 #include "drover/image.h"
 
 namespace drover::drivers {

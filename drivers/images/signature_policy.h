@@ -3,7 +3,7 @@
 #pragma once
 #include <string_view>
 
-#include "drivers/images/image_ref.h"
+#include "base/image_ref.h"
 
 namespace drover::drivers::images {
 

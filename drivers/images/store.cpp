@@ -9,11 +9,11 @@
 
 #include "base/disk_usage.h"
 #include "base/files.h"
+#include "base/image_ref.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/uuid.h"
 #include "drivers/images/collector.h"
-#include "drivers/images/image_ref.h"
 #include "drivers/images/import.h"
 #include "drivers/images/pull.h"
 #include "drivers/images/work_lock.h"

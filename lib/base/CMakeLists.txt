@@ -32,6 +32,8 @@ drover_room(NAME base LIBS drover_fmt
 )
 # A separate object file, so that plugins that read no JSON do not link the parser.
 set_source_files_properties(json.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+drover_room(NAME base_containers ROOM base SRCS container_options.cpp image_ref.cpp DEPS base)
+drover_fuzz(NAME image_ref DEPS base SRCS image_ref.cpp image_ref_fuzz.cpp)
 drover_room(NAME base_regex ROOM base SRCS regex.cpp DEPS base LIBS re2)
 drover_test(NAME base DEPS base
   SRCS

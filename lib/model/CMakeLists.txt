@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex LIBS re2
+drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_containers base_regex LIBS re2
   SRCS
     canonicalize.cpp
     check_text.cpp
     connect.cpp
+    container_checks.cpp
     cron.cpp
     csi.cpp
     dependencies.cpp
@@ -65,6 +66,7 @@ drover_test(NAME model PCH FULL LABEL golden DEPS model
   SRCS
     ${CMAKE_SOURCE_DIR}/tests/support/json_diff.cpp
     connect_test.cpp
+    container_checks_test.cpp
     cron_test.cpp
     devices_test.cpp
     endings_test.cpp

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/canonicalize.h"
+#include "model/container_checks.h"
 #include "model/cron.h"
 #include "model/dependencies.h"
 #include "model/expression_budget.h"
@@ -356,6 +357,7 @@ std::vector<std::string> job_warnings(const Job& submitted) {
     std::optional<Job> stored;
     if (std::ranges::any_of(job.task_groups(), uses_connect)) canonicalize(stored.emplace(submitted));
     for (const auto& group : (stored ? *stored : job).task_groups()) warn_ports(group, out);
+    for (const auto& group : job.task_groups()) warn_unpublished_ports(group, out);
     int promoting = 0;
     for (const auto& group : job.task_groups()) {
         warn_group(job, group, out);

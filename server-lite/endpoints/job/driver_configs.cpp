@@ -1,10 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/endpoints/job/driver_configs.h"
 
+#include "base/strings.h"
+#include "model/container_checks.h"
 #include "model/status.h"
 #include "server-lite/scheduler/hardware/device_match.h"
 
 namespace drover::server {
+namespace {
+
+Status check_container(const model::TaskGroup& group, const model::Task& task,
+                       const ServerOptions::Places& places) {
+    std::vector<std::string> lines;
+    for (const auto& [key, message] : model::container_config_errors(group, task)) {
+        auto place = places.find(key);
+        if (place == places.end()) place = places.find("");
+        lines.push_back(place == places.end() ? message : fmt::format("{}: {}", place->second, message));
+    }
+    if (lines.empty()) return {};
+    return Error(Code::InvalidArgument, join(lines, "\n"));
+}
+
+}  // namespace
 
 std::shared_ptr<const DriverConfigs::Schemas> DriverConfigs::schemas(const State& state) {
     const std::lock_guard lock(mutex_);
@@ -57,6 +74,16 @@ void DriverConfigs::check_devices(const Schemas& known, const model::TaskGroup& 
     }
 }
 
+Status DriverConfigs::check_schema(const Schemas& known, const model::Task& task,
+                                   const ServerOptions::Places& places) const {
+    const auto schemas = known.drivers.find(task.driver());
+    if (schemas == known.drivers.end() || schemas->second.contains("")) return {};
+    Status accepted;
+    for (const auto& schema : schemas->second)
+        if ((accepted = options_.check_config(schema, task.config(), places))) break;
+    return accepted;
+}
+
 std::vector<std::string> DriverConfigs::validate(const State& state, const model::Job& job,
                                                  const Places& places) {
     std::vector<std::string> out;
@@ -66,16 +93,14 @@ std::vector<std::string> DriverConfigs::validate(const State& state, const model
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks()) {
             check_devices(*known, group, task, out);
-            const auto driver_schemas = known->drivers.find(task.driver());
-            if (driver_schemas == known->drivers.end() || driver_schemas->second.contains("")) continue;
             const auto prefix = fmt::format("{}/{}/", group.name(), task.name());
             ServerOptions::Places own;
             for (auto at = sorted.lower_bound(prefix); at != sorted.end() && at->first.starts_with(prefix);
                  ++at)
                 own[at->first.substr(prefix.size())] = at->second;
-            Status accepted;
-            for (const auto& schema : driver_schemas->second)
-                if ((accepted = options_.check_config(schema, task.config(), own))) break;
+            auto accepted = check_schema(*known, task, own);
+            // A group without allocations is valid with a placeholder, such as an empty image.
+            if (accepted && group.count() > 0) accepted = check_container(group, task, own);
             if (!accepted)
                 out.push_back(fmt::format("task {:?} of group {:?}: invalid config for driver {:?}:\n{}",
                                           task.name(), group.name(), task.driver(),

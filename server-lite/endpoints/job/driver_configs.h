@@ -30,6 +30,8 @@ class DriverConfigs {
         // Groups with only their names and schema, each once.
         std::map<std::string, model::NodeDeviceResource> devices;
     };
+    Status check_schema(const Schemas& known, const model::Task& task,
+                        const ServerOptions::Places& places) const;
     Status check_device(const Schemas& known, const model::RequestedDevice& request) const;
     void check_devices(const Schemas& known, const model::TaskGroup& group, const model::Task& task,
                        std::vector<std::string>& errors) const;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/images/image_ref.h"
+#include "base/image_ref.h"
 
 #include "base/strings.h"
 
-namespace drover::drivers {
+namespace drover {
 
 Result<ImageRef> parse_image(const std::string& text) {
     auto bad = [&](std::string_view why) {
@@ -52,4 +52,4 @@ ImageRef fully_qualified(ImageRef image) {
     return image;
 }
 
-}  // namespace drover::drivers
+}  // namespace drover

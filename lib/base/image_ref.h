@@ -6,7 +6,7 @@
 
 #include "base/result.h"
 
-namespace drover::drivers {
+namespace drover {
 
 struct ImageRef {
     std::string registry;    // "docker.io" when none is written
@@ -25,4 +25,4 @@ Result<ImageRef> parse_image(const std::string& text);
 // Spells out Docker Hub's defaults: "redis" becomes "docker.io/library/redis".
 ImageRef fully_qualified(ImageRef image);
 
-}  // namespace drover::drivers
+}  // namespace drover
