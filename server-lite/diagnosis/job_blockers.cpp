@@ -25,6 +25,15 @@ JobBlocker classified(JobBlocker blocker, const char* kind, JobBlocker::Severity
     return blocker;
 }
 
+// Returns true for a job from `submit`, `sbatch` or `srun`, which run their command under an init. A person
+// reads its outcome, unlike that of a periodic or dispatched job.
+bool is_personal_run(const model::Job& job) {
+    const auto has_init = [](const model::TaskGroup& group) {
+        return std::ranges::any_of(group.tasks(), &model::Task::has_init);
+    };
+    return job.parent_id().empty() && std::ranges::any_of(job.task_groups(), has_init);
+}
+
 std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
                                          const model::JobHealth& health, const JobBlocker& diagnosis,
                                          TrackedTime& time) {
@@ -40,6 +49,9 @@ std::optional<JobBlocker> health_blocker(const State& state, const JobPtr& job,
     };
     const bool by_check = diagnosis.cause == JobBlocker::Cause::Check;
     if (is_impaired(health.last_run_status())) return as("run-failed", JobBlocker::Critical);
+    if (is_personal_run(*job) && is_impaired(health.status()) &&
+        diagnosis.cause == JobBlocker::Cause::Allocation)
+        return as(health.status() == "failed" ? "job-failed" : "job-degraded", JobBlocker::Info);
     if (health.status() == "failed")
         return as("job-failed", record ? JobBlocker::Warning : JobBlocker::Critical);
     if (by_check && is_impaired(health.status()) && health.unhealthy() >= health.running())
@@ -60,21 +72,42 @@ std::optional<JobBlocker> outage_blocker(const State& state, const JobPtr& job, 
     return classified(std::move(diagnosis), "service-down", JobBlocker::Critical);
 }
 
-// Returns a sentence to append if a blocked batch job would not fit even after all other batch work has
-// ended.
-std::string lasting_obstacle(const State& state, const model::Job& job, int64_t now) {
+// Returns true if each group that could not be placed has suitable nodes, or is held back by its quota.
+bool lacks_only_capacity(const model::Evaluation& eval) {
+    return std::ranges::all_of(eval.failed_tg_allocs(), [](const auto& group) {
+        const model::AllocationMetric& metric = group.second;
+        const bool has_suitable_node = metric.nodes_evaluated() > metric.nodes_filtered();
+        return has_suitable_node || !metric.quota_exhausted().empty() ||
+               std::ranges::contains(metric.shortages(), model::ShortageKind::QueueTurn,
+                                     model::shortage_kind);
+    });
+}
+
+// Lowers the severity of a blocked batch job that only waits for its turn, and explains one that would not
+// fit even after all other batch work has ended.
+void judge_batch_wait(const State& state, const model::Job& job, int64_t now, size_t& forecasts_left,
+                      JobBlocker& blocker) {
     const auto evals = state.job_evals(job.namespace_(), job.id());
     const auto blocked = std::ranges::find(evals, model::kEvalStatusBlocked, &model::Evaluation::status);
-    if (blocked == evals.end() || waits_for_nodes(state)) return "";
-    const model::QueueContext alone;
-    const auto reason = queue_blocker(
-        **blocked,
-        make_forecast(
-            {.state = std::make_shared<const State>(state), .eval = *blocked, .now = now, .queue = &alone},
-            job, **blocked));
-    return reason.kind == "never-fits" || reason.kind == "services"
-               ? ". Waiting will not help: " + reason.description
-               : "";
+    if (blocked == evals.end() || waits_for_nodes(state)) return;
+    bool waits_its_turn = false;
+    if (forecasts_left == 0) {
+        const auto attempt = latest_failed_placement(state, job);
+        waits_its_turn = !attempt || lacks_only_capacity(*attempt);
+    } else {
+        --forecasts_left;
+        const model::QueueContext alone;
+        const auto reason =
+            queue_blocker(**blocked, make_forecast({.state = std::make_shared<const State>(state),
+                                                    .eval = *blocked,
+                                                    .now = now,
+                                                    .queue = &alone},
+                                                   job, **blocked));
+        waits_its_turn = reason.kind == "capacity" || reason.kind == "quota";
+        if (reason.kind == "never-fits" || reason.kind == "services")
+            blocker.description += ". Waiting will not help: " + reason.description;
+    }
+    if (waits_its_turn) blocker.severity = std::min(blocker.severity, JobBlocker::Info);
 }
 
 // Returns true if all canaries are healthy, and only an operator can promote them.
@@ -115,6 +148,20 @@ std::optional<JobBlocker> deployment_blocker(const State& state, const JobPtr& j
     return as("deployment-failed",
               fmt::format("Version {} failed{}: {}. Submit a corrected job, or run: drover job revert {} {}",
                           job->version(), fallback, cause, job->id(), good->version()));
+}
+
+// A failed canary or surplus allocation leaves the job's health unchanged, since the old ones still run.
+std::optional<JobBlocker> failure_in_active_deployment(const State& state, const model::Job& job,
+                                                       const JobBlocker& diagnosis) {
+    const auto latest = state.latest_deployment(job.namespace_(), job.id());
+    if (!latest || !model::deployment_active(latest->status())) return {};
+    const auto blamed = state.alloc(diagnosis.alloc_id);
+    if (blamed && blamed->brief.deployment_id == latest->id()) return {};
+    auto failure = diagnose_deployment(state, *latest);
+    if (failure.cause != JobBlocker::Cause::Allocation) return {};
+    failure.cause = JobBlocker::Cause::Wait;
+    failure.description = fmt::format("Version {}: {}", latest->job_version(), failure.description);
+    return classified(std::move(failure), "deployment-failing", JobBlocker::Routine);
 }
 
 std::string describe_capacity_wait(const model::Evaluation& eval, const model::Forecast& forecast) {
@@ -190,11 +237,11 @@ std::vector<JobBlocker> job_blockers(const State& state, const JobPtr& job, cons
     if (!is_critical && health.status() != "running")
         if (auto blocker = outage_blocker(state, job, diagnosis)) blockers.push_back(std::move(*blocker));
     if (!blockers.empty() && blockers[0].cause == JobBlocker::Cause::Placement &&
-        job->type() == model::kJobTypeBatch && forecasts_left > 0) {
-        --forecasts_left;
-        blockers[0].description += lasting_obstacle(state, *job, time.now());
-    }
+        job->type() == model::kJobTypeBatch)
+        judge_batch_wait(state, *job, time.now(), forecasts_left, blockers[0]);
     if (auto blocker = deployment_blocker(state, job, !blockers.empty()))
+        blockers.push_back(std::move(*blocker));
+    if (auto blocker = failure_in_active_deployment(state, *job, diagnosis))
         blockers.push_back(std::move(*blocker));
     for (auto& wait : job_waits(state, *job, time)) blockers.push_back(std::move(wait));
     if (auto wait = longest_wait_of_runs(state, *job, time)) {

@@ -3,6 +3,8 @@
 
 #include "base/strings.h"
 #include "model/check_text.h"
+#include "model/image_tasks.h"
+#include "model/shortages.h"
 #include "model/status.h"
 #include "server-lite/diagnosis/job_health.h"
 #include "server-lite/runs/alloc_failure.h"
@@ -17,6 +19,21 @@
 namespace drover::server {
 namespace {
 
+// Returns a sentence to append if the task's latest exit was for lack of memory.
+std::string memory_advice(const AllocRecord& record, const std::string& task_name) {
+    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
+    const auto* group = record.job ? model::find_group(*record.job, alloc.task_group()) : nullptr;
+    const auto* task = group ? model::find_task(*group, task_name) : nullptr;
+    if (!task) return "";
+    bool was_killed = false;
+    for (const auto& event : alloc.task_states().at(task_name).events())
+        if (const auto flag = event.details().find("oom_killed"); flag != event.details().end())
+            was_killed = flag->second == "true";
+    if (!was_killed) return "";
+    return fmt::format(". It needs more than its {} MB of memory: raise {}", task->resources().memory_mb(),
+                       task->has_init() ? "-memory or --mem" : "memory in its resources block");
+}
+
 // Diagnoses the most recently modified allocation of a job that `matches`.
 JobBlocker diagnose_latest(const State& state, const std::string& key,
                            const std::function<bool(const AllocRecord&)>& matches) {
@@ -27,6 +44,7 @@ JobBlocker diagnose_latest(const State& state, const std::string& key,
     });
     if (!latest) return {};
     auto found = diagnose_alloc(*latest);
+    found.description += memory_advice(*latest, found.task);
     return {JobBlocker::Cause::Allocation, std::move(found.description), found.time,
             std::move(found.alloc_id), std::move(found.task)};
 }
@@ -62,20 +80,41 @@ std::string unavailable_nodes_note(const State& state, const model::Job& job, co
     return note.empty() ? note : note + "; see `drover node status`";
 }
 
+// Returns a sentence to append if the job needs Docker, and its nodes could run it without.
+std::string docker_advice(const State& state, const model::Job& job, const model::Evaluation& eval) {
+    const auto lacks_driver = [](const auto& group) {
+        return std::ranges::any_of(group.second.constraint_filtered(), [](const auto& filter) {
+            return model::label_kind(filter.first) == model::LabelKind::MissingDrivers;
+        });
+    };
+    const auto uses_docker = [](const model::TaskGroup& group) {
+        return std::ranges::contains(group.tasks(), model::kDockerDriver, &model::Task::driver);
+    };
+    if (std::ranges::none_of(eval.failed_tg_allocs(), lacks_driver) ||
+        std::ranges::none_of(job.task_groups(), uses_docker))
+        return "";
+    bool has_docker = false, has_oci = false;
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        if (!in_pool(job, *node)) return;
+        for (const auto& [name, driver] : node->drivers()) {
+            has_docker |= name == model::kDockerDriver && driver.detected();
+            has_oci |= name == model::kOciDriver && driver.healthy();
+        }
+    });
+    if (has_docker || !has_oci) return "";
+    return R"(. No node has Docker: write driver = "oci", or set docker_driver = "oci" in the nodes' client block)";
+}
+
 JobBlocker diagnose_placement(const State& state, const model::Job& job) {
-    EvalPtr latest;
-    bool blocked = model::runs_on_every_node(job.type());  // these need no blocked evaluation
-    for (const auto& eval : state.job_evals(job.namespace_(), job.id())) {
-        // An evaluation is cancelled after the one that supersedes it is stored.
-        if (eval->status() == model::kEvalStatusCancelled) continue;
-        blocked = blocked || eval->status() == model::kEvalStatusBlocked;
-        if (!eval->failed_tg_allocs().empty() && (!latest || eval->modify_index() > latest->modify_index()))
-            latest = eval;
-    }
-    if (!blocked) return {};
+    // System and sysbatch jobs need no blocked evaluation.
+    if (!model::runs_on_every_node(job.type()) &&
+        !std::ranges::contains(state.job_evals(job.namespace_(), job.id()), model::kEvalStatusBlocked,
+                               &model::Evaluation::status))
+        return {};
+    const auto latest = latest_failed_placement(state, job);
     if (!latest) return {JobBlocker::Cause::Placement, "Waiting for capacity", job.submit_time()};
     auto diagnosis = diagnose_evaluation(*latest);
-    diagnosis.description += unavailable_nodes_note(state, job, *latest);
+    diagnosis.description += docker_advice(state, job, *latest) + unavailable_nodes_note(state, job, *latest);
     return diagnosis;
 }
 
@@ -136,6 +175,16 @@ JobBlocker diagnose_own_health(const State& state, const model::Job& job, const 
 }
 
 }  // namespace
+
+EvalPtr latest_failed_placement(const State& state, const model::Job& job) {
+    EvalPtr latest;
+    for (const auto& eval : state.job_evals(job.namespace_(), job.id())) {
+        // An evaluation is cancelled after the one that supersedes it is stored.
+        if (eval->status() == model::kEvalStatusCancelled || eval->failed_tg_allocs().empty()) continue;
+        if (!latest || eval->modify_index() > latest->modify_index()) latest = eval;
+    }
+    return latest;
+}
 
 JobBlocker diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health) {
     if (is_impaired(health.last_run_status())) {

@@ -9,7 +9,8 @@ namespace drover::server {
 struct JobBlocker {
     // All causes but `Wait` explain the job's health status. A wait is listed beside that status.
     enum class Cause { None, Allocation, Check, Placement, Dependency, Wait };
-    enum Severity { Routine, Warning, Critical };  // a routine one is shown only with its job
+    // A routine one is shown only with its job. An informational one is listed, but needs no operator.
+    enum Severity { Routine, Info, Warning, Critical };
 
     Cause cause = Cause::None;
     std::string description = {};
@@ -23,6 +24,8 @@ struct JobBlocker {
 
 // Explains `health`, which must be from the same state. For a parent job, explains its last run.
 JobBlocker diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health);
+// Returns the job's latest evaluation that could not place an allocation, or null.
+EvalPtr latest_failed_placement(const State& state, const model::Job& job);
 // Returns the latest task failure among a deployment's allocations, or else a failed placement.
 JobBlocker diagnose_deployment(const State& state, const model::Deployment& deployment);
 

@@ -275,6 +275,46 @@ TEST_F(JobHealthTest, ManyBlockedJobsDoNotHideAFailedOne) {
     EXPECT_EQ(found.problems(0).subject(), "sum");
 }
 
+TEST_F(JobHealthTest, OnlyABatchJobThatCannotStartIsAWarning) {
+    const auto batch = [&](const std::string& id, int64_t share_of_memory) {
+        auto job = testing::job(id, "batch", 1);
+        job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->set_memory_mb(
+            client_.node.node_resources().memory().memory_mb() * share_of_memory / 100);
+        return job;
+    };
+    run(*server_, batch("running", 60));
+    run(*server_, batch("huge", 200));
+    // More than one report can forecast.
+    for (int i = 0; i < 101; ++i) run(*server_, batch(fmt::format("queued-{}", i), 60));
+    auto nowhere = batch("without-node", 1);
+    nowhere.mutable_task_groups(0)->mutable_tasks(0)->set_driver("absent");
+    run(*server_, nowhere);
+    std::map<std::string, std::set<std::string>> subjects;
+    const auto found = problems();
+    for (const auto& problem : found.problems()) subjects[problem.severity()].insert(problem.subject());
+    EXPECT_THAT(subjects["warning"], ::testing::ElementsAre("huge", "without-node"));
+    EXPECT_EQ(subjects["info"].size(), 98U);
+    EXPECT_EQ(found.total(), 103);
+}
+
+TEST_F(JobHealthTest, APersonsFailedRunIsNotTheOperators) {
+    auto job = without_rescheduling(testing::job("nightly", "batch", 1));
+    ASSERT_TRUE(client_.report(submit(job), "failed"));
+    EXPECT_EQ(problems().problems(0).severity(), "critical");
+    job.mutable_task_groups(0)->mutable_tasks(0)->mutable_init();
+    ASSERT_TRUE(client_.report(submit(job, 1), "failed"));
+    EXPECT_EQ(problems().problems(0).kind(), "job-failed");
+    EXPECT_EQ(problems().problems(0).severity(), "info");
+}
+
+TEST_F(JobHealthTest, AFailedCanaryIsNamedWhileItsDeploymentRuns) {
+    auto web = without_rescheduling(service_job("web", 1));
+    web.mutable_task_groups(0)->mutable_update()->set_canary(1);
+    ASSERT_TRUE(client_.report_healthy(submit(web)));
+    ASSERT_TRUE(client_.report(submit(web, 1), "failed"));
+    EXPECT_THAT(only_wait(), ::testing::StartsWith("Version 1"));
+}
+
 TEST(JobHealthBeforeScheduling, IsPending) {
     const auto server = start(options("", [](auto& config) {
         config.mutable_server()->mutable_default_scheduler_config()->set_pause_eval_broker(true);

@@ -38,7 +38,7 @@ groups:
     labels: {severity: warning}
     annotations: {summary: "Nodes that are down: {{ $value }}. See `drover node status`."}
   - alert: DroverProblem
-    expr: max by (severity, kind, namespace, subject) (nomad_nomad_problems{severity!="critical"}) > 0
+    expr: max by (severity, kind, namespace, subject) (nomad_nomad_problems{severity="warning"}) > 0
     for: 15m
     annotations: {summary: "{{ $labels.subject }}: {{ $labels.kind }}. See `drover health`."}
   - alert: DroverCriticalProblem
@@ -46,7 +46,9 @@ groups:
     for: 1m
     annotations: {summary: "{{ $labels.subject }} is down or has failed. See `drover health`."}
   - alert: DroverJobWaits
-    expr: max by (namespace, exported_job, task_group) (nomad_nomad_job_summary_queued) > 0
+    expr: >-
+      max by (namespace, exported_job, task_group) (nomad_nomad_job_summary_queued) > 0 and on (namespace, exported_job)
+      label_replace(nomad_nomad_problems{severity!="info"}, "exported_job", "$1", "subject", "(.*)")
     for: 15m
     labels: {severity: warning}
     annotations: {summary: "Job {{ $labels.exported_job }} cannot be placed. See `drover job status`."}

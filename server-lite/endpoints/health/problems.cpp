@@ -30,6 +30,7 @@ namespace {
 constexpr int kProblemsPerKindMax = 100;
 constexpr const char* kSeverityCritical = "critical";
 constexpr const char* kSeverityWarning = "warning";
+constexpr const char* kSeverityInfo = "info";
 constexpr std::string_view kCheckNodeAdvice = "To check its agent and network, run on it: drover doctor";
 
 // Adds problems of one job, node or server to a list.
@@ -53,9 +54,10 @@ class ProblemSubject {
         problem.set_job_id(job_->id());
     }
     void add(const JobBlocker& blocker) const {
-        add(blocker.kind.c_str(),
-            blocker.severity == JobBlocker::Critical ? kSeverityCritical : kSeverityWarning,
-            blocker.description, blocker.time);
+        const char* severity = blocker.severity == JobBlocker::Critical  ? kSeverityCritical
+                               : blocker.severity == JobBlocker::Warning ? kSeverityWarning
+                                                                         : kSeverityInfo;
+        add(blocker.kind.c_str(), severity, blocker.description, blocker.time);
         out_.back().set_alloc_id(blocker.alloc_id);
     }
 
@@ -427,10 +429,11 @@ void add_membership_problems(const State& current, const std::string& region,
 
 void rank_problems(const std::vector<const cluster::Problem*>& problems, cluster::ProblemList& out) {
     // There can be a problem for each job, so the sort does not read them.
-    std::vector<std::tuple<bool, int64_t, size_t>> order;
+    std::vector<std::tuple<bool, bool, int64_t, size_t>> order;
     order.reserve(problems.size());
     for (const auto* problem : problems)
-        order.emplace_back(problem->severity() != kSeverityCritical, ~problem->time(), order.size());
+        order.emplace_back(problem->severity() != kSeverityCritical, problem->severity() == kSeverityInfo,
+                           ~problem->time(), order.size());
     std::ranges::sort(order);
     out.set_total(std::ssize(problems));
     std::map<std::string_view, int> listed;
