@@ -25,18 +25,22 @@ drover_room(NAME cli PCH FULL
     framework/complete.cpp
     framework/completion_scripts.cpp
     framework/error_text.cpp
+    framework/examples.cpp
     framework/exec_terminal.cpp
     framework/flags.cpp
     framework/follow.cpp
+    framework/help.cpp
     framework/man_pages.cpp
     framework/namespace_hint.cpp
     framework/node_lookup.cpp
     framework/own_task.cpp
+    framework/resolver.cpp
     framework/spec_file.cpp
     framework/support.cpp
     job/deployment_commands.cpp
+    job/deployment_view.cpp
     job/eval_verbs.cpp
-    job/first_failure.cpp
+    job/health_view.cpp
     job/job_dispatch.cpp
     job/job_file.cpp
     job/job_init.cpp
@@ -54,6 +58,7 @@ drover_room(NAME cli PCH FULL
     job/restart_pacer.cpp
     job/run_commands.cpp
     job/run_ref.cpp
+    job/task_failure.cpp
     job/wait_reporter.cpp
     migrate/migrate_hold.cpp
     namespace/namespace_commands.cpp
@@ -264,9 +269,9 @@ drover_test(NAME cli_failover PCH FULL DEPS cli http_testing
     framework/profile_test.cpp
     testing/main.cpp
 )
-drover_test(NAME cli_flags PCH FULL SRCS flags_test.cpp testing/main.cpp DEPS cli)
-drover_test(NAME cli_status PCH FULL SRCS framework/error_text_test.cpp framework/node_lookup_test.cpp job/follow_test.cpp
-  status_test.cpp testing/main.cpp DEPS cli api)
+drover_test(NAME cli_flags PCH FULL SRCS flags_test.cpp framework/help_test.cpp testing/main.cpp DEPS cli)
+drover_test(NAME cli_status PCH FULL SRCS framework/error_text_test.cpp framework/node_lookup_test.cpp
+  framework/resolver_test.cpp job/follow_test.cpp status_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_submit PCH FULL SRCS slurm/slurm_test.cpp submit/submit_test.cpp testing/main.cpp DEPS cli api)
 drover_fuzz(NAME slurm_options DEPS base LIBS re2
   SRCS

@@ -20,6 +20,7 @@ enum class ErrorReason {
     RequestExpired,  // the leader no longer recognizes duplicates of it; this attempt had no effect
     // Access.
     PermissionDenied,  // with no further explanation
+    TokenExpired,      // has the same message
     NotRunOwner,
     AclDisabled,
     AclBootstrapDone,

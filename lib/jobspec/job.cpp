@@ -47,6 +47,36 @@ hcl::Diagnostics by_line(const hcl::Diagnostics& diagnostics) {
     return out;
 }
 
+// Replaces the spelling suggestion for an argument that other tools have, and that is written differently
+// here.
+hcl::Diagnostics with_equivalents(const hcl::Diagnostics& diagnostics, const JobSource& source) {
+    constexpr std::string_view kDevice = R"(In resources, write: device "gpu" { count = 1 })";
+    constexpr std::string_view kInConfig = "It belongs in the task's config block.";
+    static const std::map<std::string_view, std::string_view> kEquivalents = {
+        {"args", kInConfig},
+        {"command", kInConfig},
+        {"cpus", "In resources, write cores = N, or cpu in MHz."},
+        {"environment", R"(In the task, write: env { NAME = "value" })"},
+        {"gpu", kDevice},
+        {"gpus", kDevice},
+        {"image", kInConfig},
+        {"ports", kInConfig},
+        {"replicas", "In the group, write count = N."},
+    };
+    hcl::Diagnostics out;
+    for (auto one : diagnostics) {
+        if (one.summary == "Unsupported argument" && one.subject &&
+            one.subject->filename == source.filename) {
+            const auto& [file, start, end] = *one.subject;
+            const auto name = std::string_view(source.text).substr(start.byte, end.byte - start.byte);
+            if (const auto found = kEquivalents.find(name); found != kEquivalents.end())
+                one.detail = fmt::format("{:?} is not an argument here. {}", name, found->second);
+        }
+        out.add(std::move(one));
+    }
+    return out;
+}
+
 }  // namespace
 
 hcl::Diagnostics parse_job(const JobSource& source, model::Job& job) {
@@ -80,7 +110,7 @@ hcl::Diagnostics parse_job(const JobSource& source, model::Job& job) {
     job.set_id(block->labels[0]);
     decode_job(*hcl::expand_dynamic(block->body, context), context, job, diagnostics);
     if (!job.has_name()) job.set_name(block->labels[0]);
-    return by_line(diagnostics);
+    return with_equivalents(by_line(diagnostics), source);
 }
 
 Status parse_job_json(std::string_view text, model::Job& job) {

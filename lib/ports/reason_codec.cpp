@@ -22,6 +22,7 @@ constexpr ReasonEncoding kReasonEncodings[] = {
     {ErrorReason::ShuttingDown, "shutting-down", TextMatch::Prefix, "the server is shutting down"},
     {ErrorReason::RequestExpired, "request-expired", TextMatch::Prefix, "the request ID has expired"},
     {ErrorReason::PermissionDenied, "permission-denied", TextMatch::Whole, "Permission denied"},
+    {ErrorReason::TokenExpired, "token-expired", TextMatch::Whole, ""},
     {ErrorReason::NotRunOwner, "not-run-owner", TextMatch::Prefix, "Permission denied: run \""},
     {ErrorReason::ImageNotFound, "image-not-found", TextMatch::Prefix, "no image has"},
     {ErrorReason::AgentLimit, "agent-limit", TextMatch::Anywhere, "limits.http_"},

@@ -71,7 +71,9 @@ Result<CallerPtr> TokenResolver::resolve(const State& state, const std::string& 
             entry.tokens = state.table(TableId::AccessTokens);
         }
     }
-    if (is_expired(*caller, state)) return permission_denied();
+    if (is_expired(*caller, state))
+        return caller->token ? with_reason(permission_denied(), ErrorReason::TokenExpired)
+                             : permission_denied();
     return caller;
 }
 

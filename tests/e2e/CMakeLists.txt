@@ -63,6 +63,7 @@ drover_python_test(NAME image_pulls_docker LABEL long SCRIPT image_pulls_test.py
 drover_python_test(NAME image_commands SLOW LABEL e2e SCRIPT image_commands_test.py TIMEOUT 600)
 drover_python_test(NAME image_updates SLOW LABEL e2e SCRIPT image_updates_test.py TIMEOUT 600)
 drover_python_test(NAME image_placement LABEL e2e SCRIPT image_placement_test.py TIMEOUT 600)
+drover_python_test(NAME first_screen SLOW LABEL e2e SCRIPT first_screen_test.py TIMEOUT 900)
 drover_python_test(NAME without_docker LABEL e2e SCRIPT without_docker_test.py TIMEOUT 600)
 drover_python_test(NAME plugin_new SLOW LABEL compiling PROCESSORS 2 SCRIPT plugin_new_test.py TIMEOUT 600)
 drover_python_test(NAME python_driver SLOW LABEL e2e SCRIPT python_driver_test.py TIMEOUT 600)

@@ -1,23 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests `drover fmt`, `drover top`, rendering of the man pages by groff, and tab completion in bash, zsh and fish."""
-import fcntl
 import gzip
 import os
-import pty
 import re
-import select
 import shutil
 import socket
-import struct
 import subprocess
 import sys
 import tempfile
-import termios
 import unittest
 from pathlib import Path
 from typing import Any
 
 from drover import BUILD, DROVER, Agent, job, task, wait_for
+from terminal import Terminal
 
 UNTIDY, TIDY = 'job "x"{\nid=1 # c\n   count=2\n}\n', 'job "x" {\n  id    = 1 # c\n  count = 2\n}\n'
 ODD_JOB = "odd;name$(true)"  # completion must quote the shell metacharacters
@@ -83,33 +79,6 @@ class Files(InFolder):
             for line in self.drover(*verb.split(), "-help")[1].splitlines():
                 if line.startswith(" "):
                     self.assertIn(" ".join(line.split()), page)
-
-
-class Terminal:
-    """A program on a terminal of 12 rows."""
-
-    def __init__(self, test: unittest.TestCase, argv: "list[str]", env: "dict[str, str]", folder: Path) -> None:
-        self.fd, inside = pty.openpty()
-        fcntl.ioctl(inside, termios.TIOCSWINSZ, struct.pack("HHHH", 12, 200, 0, 0))
-        process = subprocess.Popen(["setsid", "--ctty", *argv], stdin=inside, stdout=inside, stderr=inside, cwd=folder,
-                                   env=dict(env, TERM="xterm", HOME=str(folder)))
-        os.close(inside)
-        test.addCleanup(os.close, self.fd)
-        test.addCleanup(process.wait)
-        test.addCleanup(process.kill)
-        self.seen = ""
-
-    def until(self, pattern: str) -> "re.Match[str]":
-        def look() -> "re.Match[str] | None":
-            while not (found := re.search(pattern, self.seen)) and select.select([self.fd], [], [], 0)[0]:
-                self.seen += os.read(self.fd, 65536).decode(errors="replace")
-            return found
-        try:
-            match: "re.Match[str]" = wait_for(pattern, look)
-        except AssertionError as failure:
-            raise AssertionError(f"{failure}; on the terminal: {self.seen[-2000:]!r}") from None
-        self.seen = self.seen[match.end():]
-        return match
 
 
 class Cluster(InFolder):

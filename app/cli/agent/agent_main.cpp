@@ -24,7 +24,7 @@
 #include "base/systemd.h"
 #include "base/version.h"
 #include "cli/agent/agent_flags.h"
-#include "cli/framework/flags.h"
+#include "cli/framework/help.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_config.h"
 #include "daemon/agent_memory.h"
@@ -90,6 +90,17 @@ std::string banner(const AgentSettings& settings, const std::string& node_id) {
     std::string text;
     for (const auto& [key, value] : rows) text += fmt::format("{:>22}: {}\n", key, value);
     return text;
+}
+
+std::string first_steps(const AgentConfig& config, bool hides_log) {
+    const auto address =
+        fmt::format("{}://{}", config.tls().http() ? "https" : "http", config.advertise().http());
+    const bool is_default = address == "http://127.0.0.1:4646";
+    return fmt::format(
+        "{}==> The web UI is at {}/ui\n==> To run a web server, type in another terminal:\n\n{}"
+        "    drover job init\n    drover job run example.nomad.hcl\n",
+        hides_log ? "==> Only warnings and errors are shown; -log-level debug shows everything\n" : "",
+        address, is_default ? "" : fmt::format("    export DROVER_ADDR={}\n", address));
 }
 
 // What a signal asks for, said and decided in one place.
@@ -242,9 +253,13 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         return kExitError;
     }
     if (flags.help) {
-        streams.out(command_help(agent_command()));
+        streams.out(command_help(agent_command(), help_layout(streams.out_is_terminal)));
         return kExitOk;
     }
+    // Routine log lines would push the next step off a newcomer's screen.
+    const bool guides_user = flags.dev && streams.out_is_terminal;
+    const bool hides_log = guides_user && flags.config_paths.empty() && layer.log_level().empty();
+    if (hides_log) layer.set_log_level("WARN");
     sdk::install_crash_handler("fatal error: the agent crashed with ");
     AgentSettings settings;
     const char* intro_token = std::getenv("NOMAD_CLIENT_INTRO_TOKEN");
@@ -322,6 +337,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     AgentProcess& process = **started;
     streams.out(fmt::format("==> drover agent configuration:\n\n{}\n", banner(shown, process.node_id())));
     streams.line("==> drover agent started! Log data will stream in below:\n");
+    if (guides_user) streams.line(first_steps(shown.config, hides_log));
     systemd::notify("READY=1");
     if (flags.stop_tasks) ::kill(::getpid(), SIGPWR);
 

@@ -111,7 +111,7 @@ int alloc_copy(Invocation& in) {
     const auto path = remote.size() > name.size() + 1 ? remote.substr(name.size() + 1) : "/";
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto alloc = in.on("job") ? pick_alloc_of_job(in, *client, name) : pick_alloc(in, *client, name);
+    const auto alloc = pick_alloc_or_job(in, *client, name);
     if (!alloc) return kExitError;
     const auto copied = out ? download_from_alloc(in, *client, alloc->id(), path, destination)
                             : Uploader(in, *client, alloc->id()).copy(source, path);

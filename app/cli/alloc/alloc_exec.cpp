@@ -116,8 +116,7 @@ class Run {
 };
 
 std::optional<ports::ExecRequest> pick_target(Invocation& in, api::Client& client) {
-    auto alloc =
-        in.on("job") ? pick_alloc_of_job(in, client, in.args[0]) : pick_alloc(in, client, in.args[0]);
+    auto alloc = pick_alloc_or_job(in, client, in.args[0]);
     if (!alloc) return std::nullopt;
     ports::ExecRequest request;
     request.alloc_id = alloc->id();

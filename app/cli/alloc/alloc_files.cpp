@@ -8,16 +8,14 @@
 #include "cli/alloc/alloc_pick.h"
 #include "cli/alloc/frames.h"
 #include "cli/alloc/resumable_stream.h"
-#include "cli/framework/job_or_id.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/submit/job_logs.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
 namespace {
 
-// For -n: read this much per wanted line from the end, then show the last n lines of it.
-constexpr int64_t kBytesPerLine = 120;
-constexpr int64_t kLinesDefault = 10;
 constexpr size_t kLineBytesMax = 1u << 20;  // that one is held back
 
 struct TailWish {
@@ -43,8 +41,7 @@ std::optional<TailWish> read_tail(Invocation& in) {
     if (bytes) {
         wish.offset = in.number("c");
     } else {
-        wish.lines = lines ? in.number("n") : kLinesDefault;
-        wish.offset = wish.lines * kBytesPerLine;
+        wish.lines = lines ? in.number("n") : kTailLinesDefault;
     }
     return wish;
 }
@@ -80,26 +77,6 @@ class LastLines {
     bool released_ = false;
 };
 
-// How many bytes from the end hold `lines` lines (or everything there is).
-Result<int64_t> span_of_lines(api::Client& client, const std::string& path, api::QueryParams query,
-                              int64_t lines) {
-    constexpr int64_t kSpanMax = 64 << 20;
-    query.insert(query.end(), {{"follow", "false"}, {"origin", "end"}, {"offset", ""}});
-    for (int64_t span = lines * kBytesPerLine;; span *= 8) {
-        query.back().second = std::to_string(span);
-        int64_t bytes = 0;
-        int64_t newlines = 0;
-        FrameReader reader([&](const model::StreamFrame& frame) {
-            bytes += static_cast<int64_t>(frame.data().size());
-            newlines += std::count(frame.data().begin(), frame.data().end(), '\n');
-            return true;
-        });
-        DROVER_CHECK(client.stream(path, query, [&](std::string_view piece) { return reader.feed(piece); }));
-        DROVER_CHECK(reader.finish());
-        if (newlines > lines || bytes < span || span >= kSpanMax) return span;
-    }
-}
-
 // Shows a stream of frames; when lines are wanted, what comes first is cut to them. A refusal is an Error.
 Status show_stream(Invocation& in, api::Client& client, const std::string& path, api::QueryParams query,
                    TailWish wish, bool follow) {
@@ -123,10 +100,7 @@ struct LogTarget {
 
 std::optional<LogTarget> pick_log_target(Invocation& in, api::Client& client) {
     LogTarget target;
-    if (in.on("job") || names_job<model::AllocationListStub>(client, in.args[0], "/v1/allocations"))
-        target.alloc = pick_alloc_of_job(in, client, in.args[0], in.on("f"));
-    else
-        target.alloc = pick_alloc(in, client, in.args[0]);
+    target.alloc = pick_alloc_or_job(in, client, in.args[0], in.on("f"));
     if (!target.alloc) return std::nullopt;
     if (!in.text("task").empty()) {
         target.task = in.text("task");
@@ -185,13 +159,18 @@ int alloc_logs(Invocation& in) {
     if (!wish) return kExitError;
     auto client = make_client(in);
     if (!client) return kExitError;
+    // A person usually looks for an error, whereas scripts expect only standard output.
+    const bool shows_both = in.io.out_is_terminal && !in.on("stdout") && !in.on("stderr");
+    const bool names_whole_job = shows_both && in.args.size() == 1 && !in.given("c") && !in.given("group") &&
+                                 (in.on("job") || names_job(*client, in.args[0], "/v1/allocations"));
+    if (names_whole_job) return print_job_logs(in, *client);
     auto target = pick_log_target(in, *client);
     if (!target) return kExitError;
     const bool plain = !in.on("stdout") && !in.on("stderr") && wish->origin == "start";
     if (in.on("f") && plain) return follow_both(in, *client, *target);
     std::vector<std::string> types;
     if (in.on("stdout") || !in.on("stderr")) types.push_back("stdout");
-    if (in.on("stderr")) types.push_back("stderr");
+    if (in.on("stderr") || (shows_both && !in.on("f"))) types.push_back("stderr");
     for (const auto& type : types) {
         api::QueryParams query = {{"task", target->task}, {"type", type}};
         auto shown =
@@ -218,8 +197,7 @@ int alloc_fs(Invocation& in) {
     if (!wish) return kExitError;
     auto client = make_client(in);
     if (!client) return kExitError;
-    auto alloc =
-        in.on("job") ? pick_alloc_of_job(in, *client, in.args[0]) : pick_alloc(in, *client, in.args[0]);
+    auto alloc = pick_alloc_or_job(in, *client, in.args[0]);
     if (!alloc) return kExitError;
     auto path = in.args.size() == 2 ? in.args[1] : "/";
     api::QueryParams where = {{"path", path}};
@@ -260,10 +238,11 @@ std::vector<Command> alloc_file_commands() {
          .synopsis = "Prints or streams a task's logs",
          .usage = "[options] <allocation> [<task>]",
          .description =
-             "Shows the task's standard output by default. With -f alone, streams both standard "
+             "On a terminal, shows both streams, and a job's name stands for `job logs`. Otherwise shows the "
+             "task's standard output by default. With -f alone, streams both standard "
              "output and standard error from the beginning. With -f and -job, waits for a queued job.",
          .flags = {{"stderr", kBool, "Show the task's standard error."},
-                   {"stdout", kBool, "Show the task's standard output. This is the default."},
+                   {"stdout", kBool, "Show the task's standard output."},
                    kByJob,
                    kGroup,
                    kTask,

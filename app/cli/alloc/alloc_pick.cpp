@@ -3,6 +3,7 @@
 
 #include "base/strings.h"
 #include "cli/framework/follow.h"
+#include "cli/framework/resolver.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -85,6 +86,12 @@ std::unique_ptr<model::Allocation> pick_alloc_of_job(Invocation& in, api::Client
         return fail(in, "Error fetching allocations: No allocations found for job {}", quoted(name->id)),
                nullptr;
     return get_alloc(in, client, best->id());
+}
+
+std::unique_ptr<model::Allocation> pick_alloc_or_job(Invocation& in, api::Client& client,
+                                                     const std::string& text, bool wait) {
+    const bool of_job = in.on("job") || names_job(client, text, "/v1/allocations");
+    return of_job ? pick_alloc_of_job(in, client, text, wait) : pick_alloc(in, client, text);
 }
 
 bool check_task(Invocation& in, const model::Allocation& alloc, const std::string& task) {

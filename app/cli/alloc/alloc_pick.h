@@ -20,6 +20,10 @@ std::unique_ptr<model::Allocation> pick_alloc(Invocation& in, api::Client& clien
 std::unique_ptr<model::Allocation> pick_alloc_of_job(Invocation& in, api::Client& client,
                                                      const std::string& job_id, bool wait = false);
 
+// Returns the allocation that `text` names or, with -job or if it names a job, one of that job's.
+std::unique_ptr<model::Allocation> pick_alloc_or_job(Invocation& in, api::Client& client,
+                                                     const std::string& text, bool wait = false);
+
 // Says the names that there are when `task` is none of them.
 bool check_task(Invocation& in, const model::Allocation& alloc, const std::string& task);
 // The only task; with several, says so and lists them.

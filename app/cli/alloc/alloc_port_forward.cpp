@@ -162,8 +162,7 @@ int alloc_port_forward(Invocation& in) {
     }
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto alloc =
-        in.on("job") ? pick_alloc_of_job(in, *client, in.args[0]) : pick_alloc(in, *client, in.args[0]);
+    const auto alloc = pick_alloc_or_job(in, *client, in.args[0]);
     if (!alloc) return kExitError;
     for (auto& port : all) {
         auto ready = check_forwarded_port(*client, alloc->id(), port.remote);

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/host_port.h"
 #include "base/strings.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/hardware_text.h"

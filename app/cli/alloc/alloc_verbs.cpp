@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/alloc/alloc_pick.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "proto/model/model.pb.h"

@@ -7,6 +7,25 @@
 
 namespace drover::cli {
 
+Result<int64_t> span_of_lines(api::Client& client, const std::string& path, api::QueryParams query,
+                              int64_t lines) {
+    constexpr int64_t kBytesPerLine = 120, kSpanMax = 64 << 20;
+    query.insert(query.end(), {{"follow", "false"}, {"origin", "end"}, {"offset", ""}});
+    for (int64_t span = lines * kBytesPerLine;; span *= 8) {
+        query.back().second = std::to_string(span);
+        int64_t bytes = 0;
+        int64_t newlines = 0;
+        FrameReader reader([&](const model::StreamFrame& frame) {
+            bytes += static_cast<int64_t>(frame.data().size());
+            newlines += std::count(frame.data().begin(), frame.data().end(), '\n');
+            return true;
+        });
+        DROVER_CHECK(client.stream(path, query, [&](std::string_view piece) { return reader.feed(piece); }));
+        DROVER_CHECK(reader.finish());
+        if (newlines > lines || bytes < span || span >= kSpanMax) return span;
+    }
+}
+
 Status read_resumable_stream(api::Client& client, const std::string& path, const api::QueryParams& query,
                              StreamStart start,
                              const std::function<void(const model::StreamFrame&)>& on_frame) {

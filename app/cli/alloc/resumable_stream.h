@@ -14,6 +14,13 @@ struct StreamStart {
     int64_t offset = 0;
 };
 
+inline constexpr int64_t kTailLinesDefault = 10;
+
+// Returns a number of bytes from the end that hold at least `lines` lines, or everything. `lines` must be
+// positive.
+Result<int64_t> span_of_lines(api::Client& client, const std::string& path, api::QueryParams query,
+                              int64_t lines);
+
 // `path` is below /v1/client/fs/logs or /v1/client/fs/stream. No data reaches `on_frame` twice. Fails if no
 // server can open the stream again.
 Status read_resumable_stream(api::Client& client, const std::string& path, const api::QueryParams& query,

@@ -48,8 +48,10 @@ std::string driver_fix(const agent::DriverStatus& driver) {
     if (driver.name == "oci") return fmt::format("Install runc ({}).", install_hint("runc"));
     if (driver.name == "qemu") return fmt::format("Install QEMU ({}).", install_hint("qemu-system-x86"));
     if (driver.name == "docker")
-        return fmt::format("Install and start Docker ({}), or correct the plugin's endpoint.",
-                           install_hint("docker.io"));
+        return fmt::format(
+            "Install and start Docker ({}), or correct the plugin's endpoint. To run docker jobs "
+            "without it, set docker_driver = \"oci\" in the client block.",
+            install_hint("docker.io"));
     return fmt::format("See docs/reference/drivers/{}.md.", driver.name);
 }
 

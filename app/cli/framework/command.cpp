@@ -10,6 +10,7 @@
 #include "cli/framework/error_text.h"
 #include "cli/framework/exec_terminal.h"
 #include "cli/framework/flags.h"
+#include "cli/framework/help.h"
 #include "cli/framework/profile.h"
 #include "cli/framework/support.h"
 #include "cli/output/format.h"
@@ -53,47 +54,6 @@ const Command* resolve_alias(const Command* command) {
     return nullptr;
 }
 
-std::string rows_text(std::vector<const Command*> rows, std::string_view drop_prefix) {
-    size_t width = 0;
-    for (const auto* row : rows) width = std::max(width, row->name.size() - drop_prefix.size());
-    std::sort(rows.begin(), rows.end(), [](const Command* a, const Command* b) { return a->name < b->name; });
-    std::string out;
-    for (const auto* row : rows) {
-        auto name = row->name.substr(drop_prefix.size());
-        out += fmt::format("    {:<{}}    {}\n", name, width, row->synopsis);
-    }
-    return out;
-}
-
-std::string main_help() {
-    std::vector<const Command*> common;
-    std::vector<const Command*> other;
-    for (const auto& command : commands()) {
-        if (command.hidden || !command.alias_of.empty() || command.name.find(' ') != std::string_view::npos)
-            continue;
-        (command.common ? common : other).push_back(&command);
-    }
-    // The two verbs everybody starts with are listed under their short names.
-    static const Command run{.name = "run", .synopsis = "Submits a new or updated job"};
-    static const Command stop{.name = "stop", .synopsis = "Stops a job"};
-    common.push_back(&run);
-    common.push_back(&stop);
-    return fmt::format(
-        "Usage: drover [-version] [-help] <command> [args]\n\nCommon commands:\n{}\nOther commands:\n{}",
-        rows_text(common, ""), rows_text(other, ""));
-}
-
-std::string group_help(const Command& group) {
-    auto prefix = fmt::format("{} ", group.name);
-    std::vector<const Command*> rows;
-    for (const auto& command : commands()) {
-        if (!starts_with(command.name, prefix) || !command.alias_of.empty()) continue;
-        if (command.name.substr(prefix.size()).find(' ') == std::string_view::npos) rows.push_back(&command);
-    }
-    return fmt::format("Usage: drover {} <subcommand> [options] [args]\n\n  {}.\n\nSubcommands:\n{}",
-                       group.name, group.synopsis, rows_text(rows, prefix));
-}
-
 // What stands below the help: a word that is none of the names after `prefix`, and what may have been meant.
 std::string unknown_word(std::string_view word, std::string_view prefix) {
     std::vector<std::string> known;
@@ -103,12 +63,15 @@ std::string unknown_word(std::string_view word, std::string_view prefix) {
             known.emplace_back(command.name.substr(prefix.size()));
     auto close = closest(word, known);
     constexpr std::pair<std::string_view, std::string_view> kSynonyms[] = {
-        {"list", "status"}, {"ls", "list"}, {"delete", "purge"}, {"rm", "delete"}, {"rollback", "revert"}};
+        {"list", "status"},     {"ls", "status"},      {"ls", "list"},     {"ps", "status"},
+        {"describe", "status"}, {"get", "status"},     {"delete", "stop"}, {"delete", "purge"},
+        {"rm", "stop"},         {"rm", "delete"},      {"kill", "stop"},   {"apply", "run"},
+        {"deploy", "run"},      {"rollback", "revert"}};
     for (const auto& [typed, meant] : kSynonyms)
         if (word == typed && std::ranges::count(known, meant) > 0) close = std::string(meant);
     if (size_t used = 0; prefix.empty() && find_command({"job", std::string(word)}, used) && used == 2)
         close = fmt::format("job {}", word);
-    return fmt::format("\nUnknown command \"{}{}\".{}", prefix, word,
+    return fmt::format("Unknown command \"{}{}\".{}", prefix, word,
                        close ? fmt::format(" Did you mean \"{}{}\"?", prefix, *close) : "");
 }
 
@@ -116,14 +79,44 @@ bool is_help(const std::string& word) {
     return word == "-h" || word == "-help" || word == "--help";
 }
 
+// Prints an unknown word below the list of commands or, on a terminal, in place of it.
+void refuse_unknown(const Streams& streams, const std::string& list, const std::string& word,
+                    std::string_view prefix) {
+    if (streams.err_is_terminal)
+        return streams.error_line(fmt::format("{}\nTo list the commands, run: {}", unknown_word(word, prefix),
+                                              trim(fmt::format("drover help {}", prefix))));
+    streams.err(list);
+    streams.error_line("\n" + unknown_word(word, prefix));
+}
+
 int run_group(const Command& group, const std::vector<std::string>& rest, Streams& streams) {
-    if (!rest.empty() && is_help(rest[0])) {
-        streams.out(group_help(group));
+    if (!rest.empty() && (is_help(rest[0]) || rest[0] == "help")) {
+        streams.out(group_help(group, help_layout(streams.out_is_terminal)));
         return kExitOk;
     }
-    streams.err(group_help(group));
-    if (!rest.empty()) streams.error_line(unknown_word(rest[0], fmt::format("{} ", group.name)));
+    const auto list = group_help(group, help_layout(streams.err_is_terminal));
+    if (rest.empty())
+        streams.err(list);
+    else
+        refuse_unknown(streams, list, rest[0], fmt::format("{} ", group.name));
     return kExitError;
+}
+
+int run_help(const std::vector<std::string>& words, Streams& streams) {
+    size_t used = 0;
+    const auto* command = resolve_command(words, used);
+    if (words.empty() || is_help(words[0])) {
+        streams.out(main_help(HelpLayout::Guided));
+    } else if (words[0] == "options") {
+        streams.out(general_options_help());
+    } else if (!command || (is_group(*command) && used < words.size())) {
+        streams.error_line(unknown_word(words[used], command ? fmt::format("{} ", command->name) : ""));
+        return kExitError;
+    } else {
+        streams.out(is_group(*command) ? group_help(*command, HelpLayout::Guided)
+                                       : command_help(*command, HelpLayout::Guided));
+    }
+    return kExitOk;
 }
 
 int run_parsed(const Command& command, const std::vector<std::string>& args, Streams& streams) {
@@ -132,7 +125,7 @@ int run_parsed(const Command& command, const std::vector<std::string>& args, Str
     const auto parsed = FlagParser::parse(args, invocation, help);
     if (!parsed) return usage_error(invocation, parsed.error().message());
     if (help) {
-        streams.out(command_help(command));
+        streams.out(command_help(command, help_layout(streams.out_is_terminal)));
         return kExitOk;
     }
     if (command.general == General::Api) {
@@ -222,13 +215,17 @@ std::string help_of(std::string_view name) {
 int run_command_line(const std::vector<std::string>& argv, Streams& streams) {
     if (argv.size() == 1 && (argv[0] == "-v" || argv[0] == "-version" || argv[0] == "--version"))
         return run_command_line({"version"}, streams);
+    if (!argv.empty() && argv[0] == "help") return run_help({argv.begin() + 1, argv.end()}, streams);
     size_t used = 0;
     const auto* command = resolve_command(argv, used);
     if (!command) {
         constexpr int kUnknownCommand = 127;
         bool asked = argv.size() == 1 && is_help(argv[0]);
-        (asked ? streams.out : streams.err)(main_help());
-        if (!asked && !argv.empty()) streams.error_line(unknown_word(argv[0], ""));
+        const auto list = main_help(help_layout(asked ? streams.out_is_terminal : streams.err_is_terminal));
+        if (asked || argv.empty())
+            (asked ? streams.out : streams.err)(list);
+        else
+            refuse_unknown(streams, list, argv[0], "");
         return asked ? kExitOk : kUnknownCommand;
     }
     std::vector<std::string> rest(argv.begin() + static_cast<ptrdiff_t>(used), argv.end());

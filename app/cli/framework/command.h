@@ -38,6 +38,7 @@ struct Streams {
     void error_line(std::string_view text, const Error* cause = nullptr) const;
     void warn_line(std::string_view text, const Error* cause = nullptr) const;
     std::string bold(std::string_view text) const;
+    size_t width() const { return columns ? columns() : 80; }
     // What a program may read, to out: byte for byte, but on a terminal as line().
     void data_line(std::string_view text) const;
 };
@@ -90,6 +91,7 @@ struct Command {
     std::string_view alias_of = "";      // an old spelling, not listed
     bool common = false;                 // listed under "Common commands"
     int client_error_exit = kExitError;  // exit code for errors before anything was sent
+    bool destroys_work = false;          // so a run's name must not be ambiguous
     bool hidden = false;                 // for scripts of our own: in no list
 };
 
@@ -104,6 +106,7 @@ class Invocation {
     int64_t number(std::string_view flag) const;  // Int, or ns of a Duration
     std::vector<std::string> list(std::string_view flag) const;
     bool given(std::string_view flag) const;
+    bool declares(std::string_view flag) const;  // among the command's own flags
     const Command& command() const { return command_; }
 
     std::vector<std::string> args;

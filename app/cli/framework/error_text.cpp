@@ -91,6 +91,9 @@ std::string_view reason_advice(ErrorReason reason) {
     switch (reason) {
         case ErrorReason::AclDisabled:
             return "To use ACLs, set `enabled = true` in the acl block of every agent.";
+        case ErrorReason::TokenExpired:
+            return "The token has expired. Run `drover login` if the cluster has single sign-on, or ask an "
+                   "operator for a new token.";
         case ErrorReason::CanariesUnhealthy:
             return "Wait until `drover job status JOB` shows the canaries as healthy, and promote them then.";
         case ErrorReason::PolicyNotFound:
@@ -103,12 +106,13 @@ std::string_view reason_advice(ErrorReason reason) {
 }
 
 std::string_view next_step(const std::string& text, const api::ErrorResponse* response) {
+    if (response && !reason_advice(response->reason).empty()) return reason_advice(response->reason);
     const auto origin = response ? ErrorOrigin::Agent : ErrorOrigin::Local;
     for (const auto& step : kNextSteps)
         if ((step.origin == origin || step.origin == ErrorOrigin::Any) &&
             RE2::PartialMatch(text, step.pattern))
             return step.advice;
-    return response ? reason_advice(response->reason) : "";
+    return "";
 }
 
 std::string describe_response(const api::ErrorResponse& response) {

@@ -25,7 +25,8 @@ Status unknown_flag(const Command& command, std::string_view name) {
     const auto completes = [&](const std::string& flag) { return flag.starts_with(name); };
     const auto close = std::ranges::count_if(known, completes) == 1
                            ? std::optional(*std::ranges::find_if(known, completes))
-                           : closest(name, known);
+                       : name.size() > 1 ? closest(name, known)  // any two letters are close
+                                         : std::nullopt;
     return make_error(Code::InvalidArgument, "flag provided but not defined: -{}{}", name,
                       close ? fmt::format(". Did you mean -{}?", *close) : "");
 }
@@ -56,56 +57,6 @@ Status check_value(const Flag& flag, const std::string& value) {
             break;
     }
     return {};
-}
-
-std::string wrap(std::string_view text, size_t indent) {
-    constexpr size_t kWidth = 90;
-    std::string out;
-    for (const auto& paragraph : split(text, '\n')) {
-        std::string line;
-        for (const auto& word : split(paragraph, ' ')) {
-            if (!line.empty() && indent + line.size() + 1 + word.size() > kWidth) {
-                out += std::string(indent, ' ') + line + "\n";
-                line.clear();
-            }
-            if (!line.empty()) line += ' ';
-            line += word;
-        }
-        out += line.empty() ? "\n" : std::string(indent, ' ') + line + "\n";
-    }
-    return out;
-}
-
-std::string flags_help(const std::vector<Flag>& flags) {
-    std::vector<const Flag*> sorted;
-    for (const auto& flag : flags) sorted.push_back(&flag);
-    std::sort(sorted.begin(), sorted.end(), [](const Flag* a, const Flag* b) { return a->name < b->name; });
-    std::string out;
-    for (const auto* flag : sorted) {
-        std::string_view value;
-        switch (flag->kind) {
-            case FlagKind::Bool:
-                break;
-            case FlagKind::Int:
-                value = " <number>";
-                break;
-            case FlagKind::Duration:
-                value = " <duration>";
-                break;
-            case FlagKind::Map:
-                value = " <key=value>";
-                break;
-            case FlagKind::Text:
-            case FlagKind::List:
-                value = " <value>";
-                break;
-        }
-        std::string help(flag->help);
-        if (!flag->default_value.empty()) help += fmt::format(" Default: {}.", flag->default_value);
-        if (flag->kind == FlagKind::List || flag->kind == FlagKind::Map) help += " Can be repeated.";
-        out += fmt::format("\n  -{}{}\n{}", flag->name, value, wrap(help, 4));
-    }
-    return out;
 }
 
 }  // namespace
@@ -191,6 +142,10 @@ Status FlagParser::parse(const std::vector<std::string>& args, Invocation& invoc
     return {};
 }
 
+bool Invocation::declares(std::string_view flag) const {
+    return std::ranges::contains(command_.flags, flag, &Flag::name);
+}
+
 bool Invocation::given(std::string_view flag) const {
     DROVER_ASSERT(find_flag(command_, flag) != nullptr);
     return values_.find(flag) != values_.end();
@@ -218,21 +173,6 @@ std::vector<std::string> Invocation::list(std::string_view flag) const {
     DROVER_ASSERT(find_flag(command_, flag) != nullptr);
     auto it = values_.find(flag);
     return it == values_.end() ? std::vector<std::string>() : it->second;
-}
-
-std::string command_help(const Command& command) {
-    auto out = fmt::format("Usage: drover {}{}{}\n\n", command.name, command.usage.empty() ? "" : " ",
-                           command.usage);
-    out += wrap(fmt::format("{}.", command.synopsis), 2);
-    if (!command.description.empty()) out += "\n" + wrap(command.description, 2);
-    if (command.general == General::Api) out += "\nGeneral Options:\n" + flags_help(general_flags());
-    if (!command.flags.empty()) {
-        auto words = split(command.name, ' ');
-        for (auto& word : words)
-            word[0] = static_cast<char>(std::toupper(static_cast<unsigned char>(word[0])));
-        out += fmt::format("\n{} Options:\n{}", join(words, " "), flags_help(command.flags));
-    }
-    return out;
 }
 
 }  // namespace drover::cli

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Go-style flags: -x, --x, -x=value, -x value, before, between and after the arguments; after "--" there are
-// none. And the help text of a command, made from its row of the verb table.
+// none.
 #pragma once
 #include <string>
 #include <vector>
@@ -19,7 +19,5 @@ class FlagParser {
     // when -h, -help or --help was met (then the rest is not looked at).
     static Status parse(const std::vector<std::string>& args, Invocation& invocation, bool& help);
 };
-
-std::string command_help(const Command& command);
 
 }  // namespace drover::cli

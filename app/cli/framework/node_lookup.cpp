@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/framework/node_lookup.h"
 
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 
 namespace drover::cli {

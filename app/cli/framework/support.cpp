@@ -7,20 +7,12 @@
 #include "base/strings.h"
 #include "cli/framework/browser.h"
 #include "cli/framework/flags.h"
-#include "cli/framework/namespace_hint.h"
 #include "cli/framework/profile.h"
 #include "cli/output/go_template.h"
 #include "proto/model/model.pb.h"
-#include "proto/model/run.pb.h"
 
 namespace drover::cli {
 namespace {
-
-bool declares(const Invocation& in, std::string_view name) {
-    for (const auto& flag : in.command().flags)
-        if (flag.name == name) return true;
-    return false;
-}
 
 std::string env_text(const char* name) {
     const char* value = std::getenv(name);
@@ -70,12 +62,12 @@ int usage_error(Invocation& in, std::string_view text) {
 }
 
 bool wants_data(Invocation& in) {
-    return (declares(in, "json") && in.on("json")) || (declares(in, "t") && in.given("t"));
+    return (in.declares("json") && in.on("json")) || (in.declares("t") && in.given("t"));
 }
 
 int print_data(Invocation& in, std::string_view json) {
-    bool as_json = declares(in, "json") && in.on("json");
-    bool as_template = declares(in, "t") && in.given("t");
+    bool as_json = in.declares("json") && in.on("json");
+    bool as_template = in.declares("t") && in.given("t");
     if (as_json && as_template) return fail_text(in, "-json and -t cannot be combined");
     if (as_template) return print_template(in, json);
     auto value = model::json::parse_value(json);
@@ -118,7 +110,7 @@ void show_next_page(Invocation& in, const api::HttpReply& reply) {
 }
 
 void ui_hint(Invocation& in, api::Client& client, std::string_view what, std::string_view path) {
-    if (declares(in, "ui") && in.on("ui")) {
+    if (in.declares("ui") && in.on("ui")) {
         const auto url = fmt::format("{}{}", client.address(), path);
         if (const auto opened = open_in_browser(url); !opened)
             in.io.warn_line(fmt::format("Cannot open {}: {}", url, opened.error().message()));
@@ -153,7 +145,7 @@ std::optional<int> refusal(Invocation& in, std::string_view question, std::strin
 }
 
 size_t id_length(const Invocation& in) {
-    return declares(in, "verbose") && in.on("verbose") ? kFullId : kShortId;
+    return in.declares("verbose") && in.on("verbose") ? kFullId : kShortId;
 }
 
 std::optional<std::string> id_query(Invocation& in, std::string_view typed) {
@@ -169,78 +161,6 @@ std::optional<std::string> id_query(Invocation& in, std::string_view typed) {
 
 bool id_begins_with(std::string_view id, std::string_view typed) {
     return starts_with(replace_all(id, "-", ""), replace_all(to_lower(typed), "-", ""));
-}
-
-std::optional<std::string> resolve_alloc(Invocation& in, api::Client& client, const std::string& text) {
-    auto allocs = find_by_id<model::AllocationListStub>(
-        in, client, "/v1/allocations", text, "Error querying allocation",
-        {{"namespace", client.options().namespace_name.empty() ? "*" : client.options().namespace_name}});
-    if (!allocs) return std::nullopt;
-    if (allocs->size() == 1) return allocs->front().id();
-    if (allocs->empty()) {
-        fail(in, "No allocation(s) with prefix or id {} found", quoted(text));
-        warn_of_unknown_namespace(in, client);
-        return std::nullopt;
-    }
-    std::vector<Row> rows = {{"ID", "Node ID", "Task Group", "Version", "Desired", "Status"}};
-    for (const auto& alloc : *allocs)
-        rows.push_back({limit_id(alloc.id(), kFullId), limit_id(alloc.node_id(), kShortId),
-                        alloc.task_group(), std::to_string(alloc.job_version()), alloc.desired_status(),
-                        alloc.client_status()});
-    fail(in, "Prefix {} matched multiple allocations\n\n{}", quoted(text), table(rows));
-    return std::nullopt;
-}
-
-std::optional<std::string> resolve_eval(Invocation& in, api::Client& client, const std::string& text) {
-    auto evals =
-        find_by_id<model::Evaluation>(in, client, "/v1/evaluations", text, "Error querying evaluation");
-    if (!evals) return std::nullopt;
-    if (evals->size() == 1) return evals->front().id();
-    if (evals->empty()) {
-        fail(in, "No evaluation(s) with prefix or id {} found", quoted(text));
-        return std::nullopt;
-    }
-    std::vector<Row> rows = {{"ID", "Priority", "Triggered By", "Status", "Placement Failures"}};
-    for (const auto& eval : *evals)
-        rows.push_back({limit_id(eval.id(), kFullId), std::to_string(eval.priority()), eval.triggered_by(),
-                        eval.status(), eval.failed_tg_allocs().empty() ? "false" : "true"});
-    fail(in, "Prefix {} matched multiple evaluations\n\n{}", quoted(text), table(rows));
-    return std::nullopt;
-}
-
-std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const std::string& prefix,
-                                   std::string_view lead) {
-    auto jobs = get_list<model::JobListStub>(client, "/v1/jobs", {{"prefix", prefix}});
-    if (!jobs) {
-        fail(in, "{}: {}", lead, jobs.error());
-        return std::nullopt;
-    }
-    if (jobs->empty() && parse_uint(prefix)) {
-        model::Run run;
-        const auto read = client.get_message("/v1/run/" + prefix, run, {{"brief", "true"}});
-        if (read && !run.archived()) return JobName{run.job_id(), run.namespace_(), true};
-        if (!read && read.error().code() == Code::InvalidArgument) {  // it could mean two runs
-            fail(in, "{}: {}", lead, read.error());
-            return std::nullopt;
-        }
-    }
-    if (jobs->empty()) {
-        fail(in, "No job(s) with prefix or ID {} found", quoted(prefix));
-        warn_of_unknown_namespace(in, client);
-        return std::nullopt;
-    }
-    std::vector<const model::JobListStub*> same;
-    for (const auto& job : *jobs)
-        if (job.id() == prefix) same.push_back(&job);
-    const auto name_of = [&](const model::JobListStub& job) {
-        return JobName{job.id(), job.namespace_(), job.id() == prefix,
-                       job.job_summary().children().pending()};
-    };
-    if (same.size() == 1) return name_of(*same[0]);
-    if (same.empty() && jobs->size() == 1) return name_of((*jobs)[0]);
-    fail(in, "Prefix {} matched multiple jobs\n\n{}", quoted(prefix),
-         jobs_table(*jobs, client.options().namespace_name == "*"));
-    return std::nullopt;
 }
 
 std::string job_path(std::string_view job_id, std::string_view tail) {

@@ -93,19 +93,6 @@ size_t id_length(const Invocation& in);  // of shown UUIDs: -verbose or not
 std::optional<std::string> id_query(Invocation& in, std::string_view typed);
 bool id_begins_with(std::string_view id, std::string_view typed);
 
-// The full id of what a prefix names. resolve_node() also accepts a unique node name.
-std::optional<std::string> resolve_alloc(Invocation& in, api::Client& client, const std::string& prefix);
-std::optional<std::string> resolve_eval(Invocation& in, api::Client& client, const std::string& prefix);
-std::optional<std::string> resolve_node(Invocation& in, api::Client& client, const std::string& prefix);
-struct JobName {
-    std::string id;
-    std::string namespace_name;
-    bool exact = false;
-    int64_t waiting_children = 0;
-};
-// `lead` begins the message of a failed query: "Error querying job".
-std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const std::string& prefix,
-                                   std::string_view lead);
 std::string job_path(std::string_view job_id, std::string_view tail = "");
 
 std::string jobs_table(const std::vector<model::JobListStub>& jobs, bool with_namespace);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `deployment` commands and `job promote`.
-#include "cli/framework/job_or_id.h"
 #include "cli/framework/namespace_hint.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "cli/output/show.h"
@@ -15,7 +15,7 @@ namespace {
 // Resolves the ID prefix in the first argument. Prints an error unless it matches exactly one deployment.
 std::optional<model::Deployment> find_deployment(Invocation& in, api::Client& client) {
     // A job's name stands for its latest deployment.
-    if (model::Deployment latest; names_job<model::Deployment>(client, in.args[0], "/v1/deployments") &&
+    if (model::Deployment latest; names_job(client, in.args[0], "/v1/deployments") &&
                                   client.get_message(job_path(in.args[0], "/deployment"), latest) &&
                                   !latest.id().empty())
         return latest;

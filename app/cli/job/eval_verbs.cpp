@@ -2,6 +2,7 @@
 // eval list, status, delete.
 #include "base/clock.h"
 #include "cli/framework/namespace_hint.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "cli/output/show.h"
@@ -134,7 +135,8 @@ int eval_status(Invocation& in) {
     show_annotations(in, eval);
     if (!allocs->empty()) {
         title(in, "Placed Allocations");
-        in.io.line(allocs_table(*allocs, {id_length(in) == kFullId, in.io.clock()}, false));
+        in.io.line(allocs_table(
+            *allocs, {id_length(in) == kFullId, in.io.clock(), false, in.io.out_is_terminal}, false));
     }
     show_failures(in, eval);
     ui_hint(in, *client, "View evaluation details", "/ui/evaluations?currentEval=" + eval.id());

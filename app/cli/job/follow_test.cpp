@@ -36,44 +36,139 @@ TEST(Outage, IsReportedAndOutlasted) {
     EXPECT_EQ(notes.size(), 2U);
 }
 
-TEST_F(FollowTest, TheFirstFailureOfADeploymentIsShownOnceWithTheEndOfItsLog) {
-    cluster::DeploymentListResponse list;
-    list.add_deployments()->set_id(kId);
-    answer<cluster::ListRequest>("Deployment.List", list);
-    int polls = 0;
-    cluster_.on<cluster::DeploymentGetRequest, cluster::DeploymentGetResponse>(
-        "Deployment.Get", [&](const auto&) -> Result<cluster::DeploymentGetResponse> {
-            cluster::DeploymentGetResponse response;
-            response.mutable_meta()->set_index(static_cast<uint64_t>(++polls));
-            response.mutable_deployment()->set_id(kId);
-            response.mutable_deployment()->set_status(polls < 3 ? "running" : "failed");
-            return response;
-        });
-    cluster::AllocListResponse allocs;
-    for (int i = 0; i < 2; ++i) {
-        auto& alloc = *allocs.add_allocs();
-        alloc.set_id(i == 0 ? "0fa00000-0000-0000-0000-000000000000" : node_.alloc);
-        auto& state = (*alloc.mutable_task_states())["server"];
-        *state.add_events() = event("Started", "Task started by client", 10 - i);
-        // The second allocation fails first.
-        *state.add_events() = event("Terminated", "Exit Code: 3", 20 - i);
-        *state.add_events() = event("Restarting", "Task restarting in 15s", 20);
-        (*alloc.mutable_task_states())["setup"].add_events()->set_type("Terminated");  // a normal exit
+// A deployment that ends at its third poll, with two allocations whose task has crashed.
+class DeploymentMonitorTest : public testing::FakeAgent {
+ protected:
+    void SetUp() override {
+        FakeAgent::SetUp();
+        cluster::DeploymentListResponse list;
+        list.add_deployments()->set_id(kId);
+        answer<cluster::ListRequest>("Deployment.List", list);
+        cluster_.on<cluster::DeploymentGetRequest, cluster::DeploymentGetResponse>(
+            "Deployment.Get", [this](const auto&) -> Result<cluster::DeploymentGetResponse> {
+                cluster::DeploymentGetResponse response;
+                response.mutable_meta()->set_index(static_cast<uint64_t>(++polls_));
+                auto& deployment = *response.mutable_deployment();
+                deployment.set_id(kId);
+                deployment.set_job_id("web");
+                deployment.set_modify_index(9);
+                deployment.set_status(polls_ < 3 ? "running" : last_status_);
+                (*deployment.mutable_task_groups())["g"].set_desired_total(2);
+                return response;
+            });
+        for (const auto& id : {std::string("0fa00000-0000-0000-0000-000000000000"), node_.alloc}) {
+            auto& alloc = *allocs_.add_allocs();
+            alloc.set_id(id);
+            alloc.set_name(fmt::format("web.g[{}]", allocs_.allocs_size() - 1));
+            alloc.set_task_group("g");
+            alloc.set_node_name("worker1");
+            alloc.set_desired_status("run");
+            auto& state = (*alloc.mutable_task_states())["server"];
+            state.set_state("pending");
+            *state.add_events() = event("Terminated", "Exit Code: 3", 19);
+            *state.add_events() = event("Restarting", "Task restarting in 15s", 20);
+            (*alloc.mutable_task_states())["setup"].add_events()->set_type("Terminated");  // a normal exit
+        }
+        answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs_);
+        for (int i = 1; i <= 12; ++i) node_.log_pieces.push_back(fmt::format("line {}\n", i));
+        node_.log_pieces.emplace_back("port 80 is taken\033[2J\n");
     }
-    answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs);
-    for (int i = 1; i <= 12; ++i) node_.log_pieces.push_back(fmt::format("line {}\n", i));
-    node_.log_pieces.push_back("port 80 is taken\033[2J\n");
+    void diagnose(const std::string& description, const std::string& alloc_id) {
+        cluster::JobListResponse jobs;
+        auto& job = *jobs.add_jobs();
+        job.set_id("web");
+        job.set_type("service");
+        job.set_status("running");
+        auto& health = *job.mutable_health();
+        health.set_status("degraded");
+        health.set_desired(2);
+        health.set_description(description);
+        health.set_alloc_id(alloc_id);
+        answer<cluster::ListRequest>("Job.ListWithHealth", jobs);
+        answer<cluster::ListRequest>("Job.List", jobs);
+    }
+    std::string piped_monitor() {
+        testing::Console console;
+        EXPECT_EQ(run_command_line({"deployment", "status", "-monitor", kId}, console.streams), 1);
+        return console.out;
+    }
+    static std::string on_terminal(const std::vector<std::string>& line, int expected_code) {
+        testing::Console console;
+        console.streams.out_is_terminal = true;
+        console.streams.columns = [] { return size_t{80}; };
+        console.input.str("job \"web\" {\n task \"server\" {\n driver = \"exec\"\n }\n}\n");
+        EXPECT_EQ(run_command_line(line, console.streams), expected_code) << console.both;
+        return console.out;
+    }
+    std::string run_on_terminal(int expected_code) {
+        cluster::JobRegisterResponse registered;
+        registered.set_eval_id(kId);
+        answer<cluster::JobRegisterRequest>("Job.Register", registered);
+        cluster::EvalGetResponse eval;
+        eval.mutable_eval()->set_id(kId);
+        eval.mutable_eval()->set_status("complete");
+        eval.mutable_eval()->set_deployment_id(kId);
+        answer<cluster::EvalGetRequest>("Eval.Get", eval);
+        answer<cluster::EvalGetRequest>("Eval.Allocations", cluster::AllocListResponse());
+        return on_terminal({"job", "run", "-"}, expected_code);
+    }
 
-    testing::Console console;
-    EXPECT_EQ(run_command_line({"deployment", "status", "-monitor", kId}, console.streams), 1);
-    shows(console.out,
+    int polls_ = 0;
+    std::string last_status_ = "failed";
+    cluster::AllocListResponse allocs_;
+};
+
+TEST_F(DeploymentMonitorTest, APipeGetsTheDiagnosedFailureOnceWithTheEndOfItsLog) {
+    diagnose("Task \"server\" exited with code 3", node_.alloc);
+    const auto text = piped_monitor();
+    shows(text,
           "\n1970-01-01T00:00:19Z: Task \"server\" of allocation \"9709b689\" failed: Terminated: Exit Code: "
           "3\n"
+          "Task \"server\" exited with code 3\n"
           "Last lines of its log (drover alloc logs -stderr 9709b689 server):\n"
           "  line 4\n");
-    shows(console.out, "  line 12\n  port 80 is taken\\u001b[2J\n");
-    EXPECT_EQ(console.out.find("Exit Code"), console.out.rfind("Exit Code"));
-    shows(console.out, "= failed\n");  // monitoring continued until the deployment ended
+    shows(text, "  line 12\n  port 80 is taken\\u001b[2J\n");
+    EXPECT_EQ(text.find("Exit Code"), text.rfind("Exit Code"));
+    shows(text, "= failed\n");  // monitoring continued until the deployment ended
+}
+
+TEST_F(DeploymentMonitorTest, AFailingCheckIsShownBeforeTheDeadline) {
+    allocs_.mutable_allocs(1)->clear_task_states();
+    answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs_);
+    diagnose("Check \"alive\" is failing: 404", node_.alloc);
+    const auto text = piped_monitor();
+    EXPECT_LT(text.find("Allocation \"9709b689\": Check \"alive\" is failing: 404\n"), text.find("= failed"))
+        << text;
+}
+
+TEST_F(DeploymentMonitorTest, TheFailureOfAnEarlierVersionIsNotBlamedOnTheDeployment) {
+    diagnose("the old version crashes", "01d00000-0000-0000-0000-000000000000");
+    EXPECT_EQ(run_on_terminal(1).find("crashes"), std::string::npos);
+}
+
+TEST_F(DeploymentMonitorTest, ATerminalShowsTheCauseAndEndsWithTheAddress) {
+    diagnose("Task \"server\" exited with code 3", node_.alloc);
+    last_status_ = "successful";
+    allocs_.mutable_allocs(0)->set_client_status("running");
+    answer<cluster::JobAllocationsRequest>("Job.Allocations", allocs_);
+    cluster::AllocGetResponse alloc;
+    auto& port = *alloc.mutable_alloc()->mutable_allocated_resources()->mutable_shared()->add_ports();
+    port.set_host_ip("10.0.0.5");
+    port.set_value(8080);
+    answer<cluster::AllocGetRequest>("Alloc.Get", alloc);
+    const auto text = run_on_terminal(0);
+    shows(text, "web, version 0: deploying, 0/2 healthy (0s)\n  g[0] on worker1: Task restarting in 15s\n");
+    shows(text, "\nTask \"server\" exited with code 3\nLast lines of its log");
+    shows(text, "Ctrl-C stops watching");
+    EXPECT_TRUE(text.ends_with("\033[2Kweb is healthy at 10.0.0.5:8080 on worker1\n")) << text;
+    EXPECT_EQ(text.find("valuation"), std::string::npos);
+}
+
+TEST_F(DeploymentMonitorTest, OnlyATerminalListsJobsWithTheirHealth) {
+    diagnose("no such image", "");
+    shows(on_terminal({"job", "status"}, 0), "web  service  degraded  0/2      <none>\n    no such image\n");
+    shows(output({"job", "status"}),
+          "Priority  Status   Submit Date\nweb  service  0         running  N/A\n");
 }
 
 TEST_F(FollowTest, ManyAllocationsAreCountedInOneLine) {
@@ -118,49 +213,6 @@ TEST_F(FollowTest, MonitoringSurvivesAServerRestart) {
     });
     shows(output({"deployment", "status", "-monitor", kId}), "= successful\n");
     restart.join();
-}
-
-TEST_F(FollowTest, AnUnhealthyAllocationShowsItsFailingCheck) {
-    cluster::DeploymentListResponse list;
-    list.add_deployments()->set_id(kId);
-    answer<cluster::ListRequest>("Deployment.List", list);
-    cluster::DeploymentGetResponse response;
-    response.mutable_deployment()->set_id(kId);
-    response.mutable_deployment()->set_status("failed");
-    answer<cluster::DeploymentGetRequest>("Deployment.Get", response);
-    cluster::AllocListResponse allocs;
-    auto& alloc = *allocs.add_allocs();
-    alloc.set_id(node_.alloc);
-    const auto unhealthy =
-        event("Alloc Unhealthy", "0 of 1 service checks pass by healthy_deadline of 5m0s", 20);
-    for (const char* task : {"proxy", "server"}) {
-        auto& state = (*alloc.mutable_task_states())[task];
-        state.set_state("running");
-        *state.add_events() = event("Template", "Missing: nomad.var(nomad/jobs/web)", 10);
-        *state.add_events() = unhealthy;
-    }
-    answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs);
-    auto& check = (*node_.checks.mutable_by_id())["1"];
-    check.set_check("alive");
-    check.set_service("web");
-    check.set_status("failure");
-    check.set_output("GET http://127.0.0.1:80/: 503\n");
-    const std::vector<std::string> line = {"deployment", "status", "-monitor", kId};
-
-    testing::Console console;
-    EXPECT_EQ(run_command_line(line, console.streams), 1);
-    shows(console.out,
-          "\n1970-01-01T00:00:20Z: Allocation \"9709b689\" is unhealthy: 0 of 1 service checks pass by "
-          "healthy_deadline of 5m0s\n"
-          "Check \"alive\" of service \"web\" is failing: GET http://127.0.0.1:80/: 503\n");
-
-    // A task that never started is reported in preference to running tasks.
-    (*allocs.mutable_allocs(0)->mutable_task_states())["server"].set_state("pending");
-    answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs);
-    testing::Console waiting;
-    EXPECT_EQ(run_command_line(line, waiting.streams), 1);
-    shows(waiting.out,
-          "Task \"server\" is not running. Its last event: Template: Missing: nomad.var(nomad/jobs/web)\n");
 }
 
 class WaitTest : public testing::FakeAgent {

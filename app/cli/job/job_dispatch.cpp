@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // `job dispatch` and `job periodic force`, which launch child jobs.
 #include "base/clock.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/job_run_wait.h"

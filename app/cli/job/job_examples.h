@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The texts of `job init`. The first two run as they are on an agent with the exec driver.
+// The texts of `job init`. The short one needs no registry.
 #pragma once
 #include <string_view>
 
@@ -32,107 +32,43 @@ inline constexpr std::string_view kShortExample = R"hcl(job "example" {
 }
 )hcl";
 
-inline constexpr std::string_view kFullExample =
-    R"hcl(# A job has groups of tasks, and the rules for where and how they run. Most of these settings
-# are optional, and are shown with their default or a common value.
-job "example" {
-  # The datacenters whose nodes may run the job; "*" stands for all of them.
-  datacenters = ["*"]
-
-  # "service" runs until it is stopped, "batch" until its tasks end, "system" on every node.
-  type = "service"
-
-  # 1 to 100; jobs of higher priority are placed first.
-  priority = 50
-
-  # Only nodes that satisfy every constraint are considered.
-  constraint {
-    attribute = "${attr.kernel.name}"
-    value     = "linux"
-  }
-
-  # How a new version of the job replaces the old one.
-  update {
-    # How many allocations are replaced at a time.
-    max_parallel = 1
-
-    # How long an allocation must be healthy to count, and the deadlines for becoming healthy.
-    min_healthy_time  = "10s"
-    healthy_deadline  = "3m"
-    progress_deadline = "10m"
-
-    # Whether to revert to the last stable version when the new one fails.
-    auto_revert = false
-
-    # How many allocations of the new version to test alongside the old ones first.
-    canary = 0
-  }
-
-  # How allocations move away from nodes that are drained.
-  migrate {
-    max_parallel     = 1
-    health_check     = "checks"
-    min_healthy_time = "10s"
-    healthy_deadline = "5m"
-  }
-
-  # The tasks of a group always run together on the same node.
-  group "cache" {
-    # How many instances of the group to run.
+// The tutorial and the web UI show the same job.
+inline constexpr std::string_view kWebExample = R"hcl(job "example" {
+  group "web" {
     count = 1
 
-    # Ports without a number are chosen from the node's free ones. Tasks find theirs in
-    # NOMAD_PORT_<label>.
+    # drover chooses a free port of the node, and forwards it to port 80 of the container.
     network {
-      port "db" {}
+      port "http" {
+        to = 80
+      }
     }
 
-    # What happens on the node when a task fails: up to 2 restarts in 30 minutes, then the
-    # allocation has failed and the servers look for another node.
-    restart {
-      attempts = 2
-      interval = "30m"
-      delay    = "15s"
-      mode     = "fail"
+    # An instance is healthy when this check passes.
+    service {
+      name     = "example"
+      provider = "nomad"
+      port     = "http"
+
+      check {
+        type     = "http"
+        path     = "/"
+        interval = "5s"
+        timeout  = "2s"
+      }
     }
 
-    # Space for logs and local data, in MB, shared by the tasks of the group.
-    ephemeral_disk {
-      size = 300
-    }
+    task "nginx" {
+      driver = "oci" # runs images without a Docker daemon
 
-    task "clock" {
-      # The plugin that runs the task. "exec" isolates a command of the host.
-      driver = "exec"
-
-      # The driver's configuration; every driver has its own options.
       config {
-        command = "/bin/sh"
-        args = [
-          "-c",
-          "n=0; while true; do n=$((n+1)); echo \"$GREETING $n on port $NOMAD_PORT_db\"; sleep 1; done",
-        ]
+        image = "nginx:1.28"
+        ports = ["http"]
       }
 
-      # Environment variables, in addition to the NOMAD_* ones.
-      env {
-        GREETING = "tick"
-      }
-
-      # The signal that stops the task, and how long the task may take before it is killed.
-      kill_signal  = "SIGTERM"
-      kill_timeout = "5s"
-
-      # stdout and stderr are kept in files of at most max_file_size MB, max_files of each.
-      logs {
-        max_files     = 10
-        max_file_size = 10
-      }
-
-      # What the task needs: MHz of CPU and MB of memory.
       resources {
-        cpu    = 100
-        memory = 64
+        cpu    = 100 # MHz
+        memory = 128 # MB
       }
     }
   }

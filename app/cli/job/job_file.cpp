@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/job/job_file.h"
 
+#include <re2/re2.h>
 #include <sys/stat.h>
 
 #include <climits>
@@ -120,6 +121,28 @@ void note_variables(const jobspec::JobSource& source, model::JobSubmission& subm
     submission.set_variables(text);
 }
 
+// Returns the name of the tool whose YAML file this is, or an empty string.
+std::string_view foreign_format(const std::string& text) {
+    if (RE2::PartialMatch(text, R"((?m)^apiVersion: )")) return "Kubernetes";
+    if (RE2::PartialMatch(text, R"((?m)^(\x{FEFF})?services:\s*(#.*)?$)")) return "Compose";
+    return "";
+}
+
+bool is_api_json(const std::string& text) {
+    model::Job job;
+    return hcl::looks_like_json(text) && jobspec::parse_job_json(text, job) && !job.id().empty();
+}
+
+Status read_api_json(Invocation& in, model::Job& job, model::JobSubmission& submission) {
+    submission.set_format("json");
+    DROVER_CHECK(jobspec::parse_job_json(submission.source(), job).context("The job is not valid API JSON"));
+    if (in.given("vault-namespace")) job.set_vault_namespace(in.text("vault-namespace"));
+    if (!job.id().empty()) return {};
+    return make_error(Code::InvalidArgument,
+                      "The job has no \"ID\". -json expects the HTTP API's format, {{\"ID\": ...}} or "
+                      "{{\"Job\": ...}}. For a job file in HCL's JSON syntax, omit -json");
+}
+
 }  // namespace
 
 std::vector<Flag> job_file_flags() {
@@ -136,15 +159,7 @@ Status read_job_file(Invocation& in, const std::string& path, model::Job& job,
                      model::JobSubmission& submission) {
     DROVER_TRY(auto text, read_source(in, path));
     submission.set_source(text);
-    if (in.on("json")) {
-        submission.set_format("json");
-        DROVER_CHECK(jobspec::parse_job_json(text, job).context("The job is not valid API JSON"));
-        if (in.given("vault-namespace")) job.set_vault_namespace(in.text("vault-namespace"));
-        if (!job.id().empty()) return {};
-        return make_error(Code::InvalidArgument,
-                          "The job has no \"ID\". -json expects the HTTP API's format, {{\"ID\": ...}} or "
-                          "{{\"Job\": ...}}. For a job file in HCL's JSON syntax, omit -json");
-    }
+    if (in.on("json")) return read_api_json(in, job, submission);
     submission.set_format("hcl2");
     jobspec::JobSource source;
     source.text = std::move(text);
@@ -171,6 +186,13 @@ Status read_job_file(Invocation& in, const std::string& path, model::Job& job,
         return in.io.err_is_terminal ? diagnostic.terminal_text(source_text(source, diagnostic)) : diagnostic.text();
     };
     if (diagnostics.has_errors()) {
+        if (job.Clear(); is_api_json(source.text)) return read_api_json(in, job, submission);
+        if (const auto tool = foreign_format(source.text); !tool.empty())
+            return make_error(
+                Code::InvalidArgument,
+                "{} is a {} file, expected a job file. `drover job init` writes an example, and the "
+                "manual translates the rest: docs/start/coming-from-compose.md",
+                path, tool);
         std::string all;
         for (const auto& diagnostic : diagnostics) all += "\n" + text_of(diagnostic);
         return make_error(Code::InvalidArgument, "The job file {} has errors:{}", path, all);

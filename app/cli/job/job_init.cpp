@@ -53,12 +53,13 @@ int job_init(Invocation& in) {
     if (path_exists(path)) return fail(in, "Job '{}' already exists", path);
     std::optional<std::string> text(in.on("connect") ? kConnectExample
                                     : in.on("short") ? kShortExample
-                                                     : kFullExample);
+                                                     : kWebExample);
     if (const auto name = in.text("template"); !name.empty()) text = job_template(in, name);
     if (!text) return kExitError;
     auto written = write_file(path, *text, 0644);
     if (!written) return fail(in, "Failed to write '{}': {}", path, written.error());
     in.io.line(fmt::format("Example job file written to {}", path));
+    if (in.io.out_is_terminal) in.io.line("To run it: drover job run " + shell_word(path));
     return kExitOk;
 }
 
@@ -70,10 +71,11 @@ std::vector<Command> job_init_commands() {
          .synopsis = "Writes an example job file",
          .usage = "[options] [<filename>]",
          .description =
-             "The default name is example.nomad.hcl. An existing file is never overwritten. -template reads "
+             "The job runs a web server from an image. The default name is example.nomad.hcl. An existing "
+             "file is never overwritten. -template reads "
              "a stored "
              "job file from the cluster: the item \"template\" of the variable nomad/job-templates/NAME.",
-         .flags = {{"short", kBool, "Write a minimal job without comments."},
+         .flags = {{"short", kBool, "Write a minimal job that runs a shell script, and needs no registry."},
                    {"connect", kBool, "Write two services that communicate through Consul's service mesh."},
                    {"template", kText, "Write this job template instead of the example."},
                    {"list-templates", kBool, "List the available job templates."}},

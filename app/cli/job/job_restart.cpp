@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/follow.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/outage.h"
@@ -348,7 +349,8 @@ std::vector<Command> job_restart_commands() {
                    kVerbose,
                    kYes},
          .args = one_argument("<job>"),
-         .run = job_restart},
+         .run = job_restart,
+         .destroys_work = true},
     };
 }
 

@@ -266,10 +266,14 @@ std::vector<Command> job_run_commands() {
          .synopsis = "Submits a new or updated job",
          .usage = "[options] <path>",
          .description =
-             "Reads the job file (\"-\" for standard input), submits it, and monitors the evaluation and "
-             "deployment. The first task that fails is shown with the end of its log.\n\nExits with 0 if "
-             "everything was placed and the deployment succeeded, 2 if some allocations could not be placed, "
-             "and 1 on any other failure.\n\nWith -wait, it returns when the job has finished. It then exits "
+             "Reads the job file (\"-\" for standard input), submits it, and monitors its deployment, with "
+             "the "
+             "cause of any failure or wait. Ctrl-C leaves the job in place.\n\nA job with a deployment exits "
+             "with 0 "
+             "if that succeeds, and 1 if it fails or reaches its progress deadline. Another job exits with 0 "
+             "once "
+             "it is placed, and 2 if some allocations must wait. Other errors exit with 1.\n\nWith -wait, it "
+             "returns when the job has finished. It then exits "
              "with 0 if it succeeded, 3 if it failed, timed out or did not run, and 1 if it was stopped or "
              "changed, or the outcome is unknown.",
          .flags = with(

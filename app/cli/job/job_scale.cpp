@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `job scale`, `job scaling-events` and `scaling policy` commands.
 #include "base/strings.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
@@ -159,7 +160,8 @@ std::vector<Command> job_scale_commands() {
                    kDetach,
                    kVerbose},
          .args = {2, 3, "This command requires at least two arguments: <job> [<group>] <count>"},
-         .run = job_scale},
+         .run = job_scale,
+         .destroys_work = true},
         {.name = "job scaling-events",
          .synopsis = "Lists a job's recent scaling events",
          .usage = "[options] <job>",

@@ -5,11 +5,13 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/namespace_hint.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
-#include "cli/job/first_failure.h"
+#include "cli/job/health_view.h"
 #include "cli/job/queue_command.h"
 #include "cli/job/run_ref.h"
+#include "cli/job/task_failure.h"
 #include "cli/output/format.h"
 #include "cli/output/run_text.h"
 #include "cli/output/show.h"
@@ -44,9 +46,10 @@ class JobStatus {
     }
     std::string one_as_json(const std::string& id, const std::string& namespace_name, Error& error);
     bool fetch(const JobName& name, JobFacts& facts);
-    void show_basics(const JobFacts& facts);
+    void show_basics(const JobFacts& facts, bool has_head);
     void show_dependencies(const JobFacts& facts);
-    void show_health(const model::Job& job);
+    void show_head(const model::Job& job, const model::JobListStub& diagnosed);
+    void show_health(const model::Job& job, const model::JobHealth& health);
     void show_children(const JobFacts& facts);
     void show_summary(const JobFacts& facts);
     void show_run(const model::Job& job);
@@ -65,7 +68,9 @@ class JobStatus {
 };
 
 int JobStatus::list() {
-    auto reply = client_.get("/v1/jobs");
+    const bool with_health = in_.io.out_is_terminal && !json();
+    auto reply =
+        client_.get("/v1/jobs", with_health ? api::QueryParams{{"health", "true"}} : api::QueryParams());
     if (!reply) return fail(in_, "Error querying jobs: {}", reply.error());
     auto jobs = read_list<model::JobListStub>(reply->body);
     if (!jobs) return fail(in_, "Error querying jobs: {}", jobs.error());
@@ -84,7 +89,9 @@ int JobStatus::list() {
         warn_of_unknown_namespace(in_, client_);
         return kExitOk;
     }
-    in_.io.line(jobs_table(*jobs, client_.options().namespace_name == "*"));
+    const bool with_namespace = client_.options().namespace_name == "*";
+    in_.io.line(jobs->front().has_health() ? job_health_table(in_.io, *jobs, with_namespace)
+                                           : jobs_table(*jobs, with_namespace));
     ui_hint(in_, client_, "View and manage Nomad jobs", "/ui/jobs");
     return kExitOk;
 }
@@ -130,7 +137,7 @@ bool JobStatus::fetch(const JobName& name, JobFacts& facts) {
     return true;
 }
 
-void JobStatus::show_basics(const JobFacts& facts) {
+void JobStatus::show_basics(const JobFacts& facts, bool has_head) {
     const auto& job = facts.job;
     std::vector<std::string> datacenters(job.datacenters().begin(), job.datacenters().end());
     auto status = job.status();
@@ -146,6 +153,12 @@ void JobStatus::show_basics(const JobFacts& facts) {
                        {"Status", status},
                        {"Periodic", true_or_false(model::is_periodic(job))},
                        {"Parameterized", true_or_false(model::is_parameterized(job))}};
+    // "running" would contradict the head of a job that does not work.
+    if (has_head)
+        std::erase_if(pairs, [](const auto& pair) {
+            const bool is_unset_flag = pair.first == "Periodic" || pair.first == "Parameterized";
+            return pair.first == "Status" || (is_unset_flag && pair.second == "false");
+        });
     if (model::is_periodic(job) && !model::is_parameterized(job))
         pairs.emplace_back("Next Periodic Launch", job.stop() ? "none (job stopped)"
                                                    : !model::is_periodic_active(job)
@@ -172,14 +185,26 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
         in_.io.line("It will never run. To retry, run `drover job retry` on that job, and then on this one.");
 }
 
-// Explains a failed, degraded or stuck job. Prints nothing if the servers are too old to compute health.
-void JobStatus::show_health(const model::Job& job) {
-    // An exact ID sorts first among prefix matches.
-    const auto jobs = get_list<model::JobListStub>(
-        client_, "/v1/jobs",
-        {{"prefix", job.id()}, {"namespace", job.namespace_()}, {"per_page", "1"}, {"health", "true"}});
-    if (!jobs || jobs->empty() || jobs->front().id() != job.id()) return;
-    const auto& health = jobs->front().health();
+// Begins the page on a terminal: whether the job works, why not, and where it answers.
+void JobStatus::show_head(const model::Job& job, const model::JobListStub& diagnosed) {
+    const auto& health = diagnosed.health();
+    const auto say = [&](std::string_view text) { in_.io.line(wrap_text(text, 0, in_.io.width())); };
+    const auto running = running_of_desired(health);
+    in_.io.line(in_.io.bold(fmt::format("{}: {}{}", job.id(), health_word(diagnosed),
+                                        running == "-" ? "" : fmt::format(", {} running", running))));
+    if (health.running() > 0)
+        if (const auto location = job_location(client_, job.namespace_(), job.id()); !location.empty())
+            say("It runs " + location);
+    if (!health.last_run_id().empty())
+        say(fmt::format("Its last run is {} ({})", health.last_run_id(), health.last_run_status()));
+    for (const auto& problem : job_problems(health)) say(problem.description);
+    in_.io.line(health.task().empty()
+                    ? ""
+                    : std::string(trim(log_tail(in_, client_, health.alloc_id(), health.task(), ""))) + "\n");
+}
+
+// Explains a failed, degraded or stuck job.
+void JobStatus::show_health(const model::Job& job, const model::JobHealth& health) {
     // Other sections explain why a job waits for capacity or a dependency.
     const bool impaired = !health.description().empty() && (health.status() != "waiting" || job.stable()) &&
                           health.status() != "skipped";
@@ -191,10 +216,7 @@ void JobStatus::show_health(const model::Job& job) {
     if (impaired) pairs.emplace_back("Cause", health.description());
     for (const auto& wait : health.waits()) pairs.emplace_back("Waiting", wait.description());
     auto text = key_values(pairs);
-    if (!health.task().empty()) {
-        auto agent = client_for_extras(client_);
-        text += log_tail(in_, agent, health.alloc_id(), health.task(), "");
-    }
+    if (!health.task().empty()) text += log_tail(in_, client_, health.alloc_id(), health.task(), "");
     title("Needs Attention");
     in_.io.line(text);
 }
@@ -290,7 +312,7 @@ void JobStatus::show_failures(const JobFacts& facts) {
         if (!eval.failed_tg_allocs().empty() && !latest) latest = &eval;
     }
     if (!latest || !blocked) return;
-    title("Placement Failure");
+    title(in_.io.out_is_terminal && facts.job.type() == model::kJobTypeBatch ? "Queue" : "Placement Failure");
     for (const auto& eval : facts.evals)
         if (const auto lines = queue_explanation(client_, eval, in_.io.clock()); !lines.empty())
             in_.io.line(join(lines, "\n") + "\n");
@@ -384,10 +406,15 @@ int JobStatus::show(const JobName& name) {
     }
     JobFacts facts;
     if (!fetch(name, facts)) return kExitError;
-    show_basics(facts);
+    const bool needs_health = in_.io.out_is_terminal || !in_.on("short");
+    const auto diagnosed =
+        needs_health ? read_job_health(client_, name.namespace_name, name.id) : std::nullopt;
+    const bool has_head = diagnosed && in_.io.out_is_terminal;
+    if (has_head) show_head(facts.job, *diagnosed);
+    show_basics(facts, has_head);
     show_dependencies(facts);
     if (!in_.on("short")) {
-        show_health(facts.job);
+        if (diagnosed && !has_head) show_health(facts.job, diagnosed->health());
         if (model::is_periodic(facts.job) || model::is_parameterized(facts.job)) {
             show_children(facts);
         } else {
@@ -400,7 +427,7 @@ int JobStatus::show(const JobName& name) {
             show_deployment(facts);
             if (verbose_) show_gpu_placement(facts);
             title("Allocations");
-            in_.io.line(allocs_table(facts.allocs, {verbose_, in_.io.clock(), true}));
+            in_.io.line(allocs_table(facts.allocs, {verbose_, in_.io.clock(), true, in_.io.out_is_terminal}));
         }
     }
     ui_hint(in_, client_, "View job details and metrics",
@@ -429,7 +456,8 @@ std::vector<Command> job_status_commands() {
         {.name = "job status",
          .synopsis = "Lists jobs, or shows one",
          .usage = "[options] [<job>]",
-         .description = "Accepts a unique prefix of the job ID.",
+         .description = "Accepts a job's ID or a unique prefix of it, or a run's number or name. On a "
+                        "terminal, shows each job's health and the cause of any problem.",
          .flags = {{"short", kBool, "Show only the summary."},
                    {"evals", kBool, "Also list the job's evaluations."},
                    {"all-allocs", kBool, "Include allocations of an earlier job with the same ID."},

@@ -2,6 +2,7 @@
 // The smaller job verbs: stop, eval, revert, inspect, history, allocs, deployments.
 #include "base/clock.h"
 #include "base/strings.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
@@ -253,7 +254,7 @@ int job_allocs(Invocation& in) {
     if (wants_data(in)) return print_data(in, reply->body);
     auto allocs = read_list<model::AllocationListStub>(reply->body);
     if (!allocs) return fail(in, "Error retrieving allocations: {}", allocs.error());
-    in.io.line(allocs_table(*allocs, {id_length(in) == kFullId, in.io.clock(), true}));
+    in.io.line(allocs_table(*allocs, {id_length(in) == kFullId, in.io.clock(), true, in.io.out_is_terminal}));
     return kExitOk;
 }
 
@@ -302,7 +303,8 @@ std::vector<Command> job_commands() {
                    {"no-shutdown-delay", kBool, "Ignore the shutdown_delay of groups and tasks."},
                    {"eval-priority", kInt, "The evaluation's priority. Default: the job's priority."}},
          .args = {1, kUnlimitedArgs, "This command takes at least one argument: <job>"},
-         .run = job_stop},
+         .run = job_stop,
+         .destroys_work = true},
         {.name = "job inspect",
          .synopsis = "Prints a job's specification",
          .usage = "[options] [<job>]",
@@ -360,7 +362,8 @@ std::vector<Command> job_commands() {
          .usage = "[options] <job> <version|tag>",
          .flags = {kPolicyOverride, kDetach, kVerbose},
          .args = {2, 2, "This command takes two arguments: <job> <version>"},
-         .run = job_revert},
+         .run = job_revert,
+         .destroys_work = true},
     };
 }
 

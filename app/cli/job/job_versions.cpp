@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `job start` and `job tag` commands.
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"

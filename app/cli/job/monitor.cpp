@@ -7,7 +7,8 @@
 #include "base/escape.h"
 #include "base/strings.h"
 #include "cli/framework/follow.h"
-#include "cli/job/first_failure.h"
+#include "cli/job/deployment_view.h"
+#include "cli/job/health_view.h"
 #include "cli/job/queue_command.h"
 #include "cli/output/show.h"
 #include "model/dependencies.h"
@@ -22,6 +23,12 @@ constexpr int kExitNotPlaced = 2;
 constexpr size_t kAllocsNamedMax = 10;
 constexpr std::string_view kPollWait = "1000ms";
 
+// The commands that start a job show its health on a terminal, in place of its evaluations.
+bool shows_live_view(const Invocation& in) {
+    constexpr std::string_view kCommands[] = {"job revert", "job run", "job scale", "job start"};
+    return in.io.columns && std::ranges::contains(kCommands, in.command().name) && !in.on("verbose");
+}
+
 class EvalMonitor {
  public:
     EvalMonitor(Invocation& in, api::Client& client) : in_(in), client_(client), length_(id_length(in)) {}
@@ -29,8 +36,11 @@ class EvalMonitor {
     int run(std::string eval_id);
 
  private:
-    void headline(std::string_view text) { in_.io.line(in_.io.bold(fmt::format("==> {}: {}", now(), text))); }
-    void output(std::string_view text) { in_.io.line(fmt::format("    {}: {}", now(), text)); }
+    void log_line(std::string_view text) {
+        if (!live_) in_.io.line(text);
+    }
+    void headline(std::string_view text) { log_line(in_.io.bold(fmt::format("==> {}: {}", now(), text))); }
+    void output(std::string_view text) { log_line(fmt::format("    {}: {}", now(), text)); }
     std::string now() const { return format_time(in_.io.clock()); }
     std::string id(std::string_view text) const { return quoted(limit_id(text, length_)); }
 
@@ -45,11 +55,13 @@ class EvalMonitor {
     void show_end(const model::Evaluation& eval);
     bool lowered_count(const model::Evaluation& eval);
     bool leaves_service_dead(const model::Evaluation& eval);
+    int finish_without_deployment(const model::Evaluation& eval);
     Result<std::string> await_dependencies(const model::Evaluation& eval);
 
     Invocation& in_;
     api::Client& client_;
     const size_t length_;
+    const bool live_ = shows_live_view(in_);
     struct Seen {  // of the evaluation that is followed now
         std::string status = "pending";
         std::string job;
@@ -150,12 +162,16 @@ void EvalMonitor::show_end(const model::Evaluation& eval) {
     for (const auto& [name, metrics] : eval.failed_tg_allocs()) groups[name] = &metrics;
     for (const auto& [name, metrics] : groups) {
         output(failed_group_title(name, *metrics));
-        in_.io.line(metrics_text(*metrics, false, "      "));
+        log_line(metrics_text(*metrics, false, "      "));
+        // The job's health has the cause, but not these figures. A batch job has its place in the queue.
+        if (live_ && eval.type() != model::kJobTypeBatch)
+            in_.io.line(fmt::format("{}\n{}", failed_group_title(name, *metrics),
+                                    metrics_text(*metrics, false, "  ")));
     }
     if (eval.blocked_eval().empty()) return;
     output(fmt::format("Evaluation {} {}", id(eval.blocked_eval()), waits_for(eval)));
     model::Evaluation blocked;
-    if (eval.type() == model::kJobTypeBatch &&
+    if (!live_ && eval.type() == model::kJobTypeBatch &&
         client_.get_message("/v1/evaluation/" + eval.blocked_eval(), blocked))
         for (const auto& line : queue_explanation(client_, blocked, in_.io.clock())) output(line);
 }
@@ -181,6 +197,7 @@ Result<std::string> EvalMonitor::await_dependencies(const model::Evaluation& eva
         eval.status_description().empty())
         return std::string();
     const api::QueryParams scope = {{"namespace", eval.namespace_()}};
+    if (live_) in_.io.line(fmt::format("{}: {}", eval.job_id(), eval.status_description()));
     for (;; std::this_thread::sleep_for(std::chrono::milliseconds(500))) {
         model::JobSummary summary;
         DROVER_CHECK(retry_while_unavailable(
@@ -218,12 +235,8 @@ bool EvalMonitor::leaves_service_dead(const model::Evaluation& eval) {
     const bool should_start = command == "job run" || command == "job start" || command == "job scale";
     if (!should_start || eval.type() != model::kJobTypeService || !seen_.allocs.empty() || seen_.not_placed)
         return false;
-    const auto jobs = get_list<model::JobListStub>(
-        client_, "/v1/jobs",
-        {{"prefix", eval.job_id()}, {"namespace", eval.namespace_()}, {"per_page", "1"}, {"health", "true"}});
-    if (!jobs || jobs->empty() || jobs->front().id() != eval.job_id() ||
-        jobs->front().health().status() != "failed")
-        return false;
+    const auto job = read_job_health(client_, eval.namespace_(), eval.job_id());
+    if (!job || job->health().status() != "failed") return false;
     if (command == "job scale" && lowered_count(eval)) return false;
     fail(
         in_,
@@ -231,6 +244,14 @@ bool EvalMonitor::leaves_service_dead(const model::Evaluation& eval) {
         "now.\nTo replace them, run: drover job restart {}",
         visible(eval.job_id()));
     return true;
+}
+
+int EvalMonitor::finish_without_deployment(const model::Evaluation& eval) {
+    const bool dead = leaves_service_dead(eval);
+    const bool waits_for_end = in_.declares("wait") && in_.on("wait");
+    if (live_ && !waits_for_end) summarize_job(in_, client_, eval.namespace_(), eval.job_id());
+    if (dead) return kExitError;
+    return seen_.not_placed ? kExitNotPlaced : kExitOk;
 }
 
 int EvalMonitor::run(std::string eval_id) {
@@ -252,16 +273,16 @@ int EvalMonitor::run(std::string eval_id) {
                                  format_duration(eval.wait())));
         eval_id = eval.next_eval();
     }
-    const int placed = seen_.not_placed ? kExitNotPlaced : kExitOk;
-    if (eval.triggered_by() == model::kTriggerJobDeregister) return placed;
-    if (seen_.deployment.empty()) return leaves_service_dead(eval) ? kExitError : placed;
+    if (eval.triggered_by() == model::kTriggerJobDeregister)
+        return seen_.not_placed ? kExitNotPlaced : kExitOk;
+    if (seen_.deployment.empty()) return finish_without_deployment(eval);
     if (const auto ended = ended_deployment(eval)) {
         // Repeating a failed `job run`, as CI does, must not report success.
         model::Job job;
         if (in_.command().name != "job run" || ended->status() != model::kDeploymentFailed ||
             !client_.get_message(job_path(eval.job_id(), ""), job, {{"namespace", eval.namespace_()}}) ||
             job.version() != ended->job_version() || job.stable())
-            return leaves_service_dead(eval) ? kExitError : placed;
+            return finish_without_deployment(eval);
         return fail(in_,
                     "The job is unchanged, and the deployment of its version {} has failed. Nothing was "
                     "retried.\nSubmit a changed job, or {}",
@@ -281,30 +302,6 @@ bool auto_reverts(const model::Deployment& deployment) {
     for (const auto& [name, state] : deployment.task_groups())
         if (state.auto_revert()) return true;
     return false;
-}
-
-// Whether it goes on only when somebody promotes its canaries, which all are healthy.
-bool waits_for_promotion(const model::Deployment& deployment) {
-    bool by_hand = false;
-    for (const auto& [name, group] : deployment.task_groups()) {
-        if (group.desired_canaries() == 0 || group.promoted()) continue;
-        if (group.healthy_allocs() < group.desired_canaries()) return false;
-        by_hand |= !group.auto_promote();
-    }
-    return by_hand && deployment.status() == model::kDeploymentRunning;
-}
-
-// Returns why the deployment stops no further allocation, or an empty string.
-std::string update_wait(api::Client& client, const model::Deployment& deployment) {
-    const auto jobs = get_list<model::JobListStub>(client, "/v1/jobs",
-                                                   {{"prefix", deployment.job_id()},
-                                                    {"namespace", deployment.namespace_()},
-                                                    {"per_page", "1"},
-                                                    {"health", "true"}});
-    if (!jobs || jobs->empty()) return "";
-    for (const auto& wait : jobs->front().health().waits())
-        if (wait.kind() == "update-waiting") return wait.description();
-    return "";
 }
 
 // The deployment that a failed one with auto_revert has led to; empty when none comes.
@@ -336,21 +333,12 @@ int follow(Invocation& in, api::Client& client, const std::string& eval_id) {
 
 Result<std::string> monitor_deployment(Invocation& in, api::Client& client, const std::string& deployment_id,
                                        std::string_view line_prefix) {
-    BlockPrinter printer(in.io, fmt::format("{}\n", line_prefix));
+    const bool live = shows_live_view(in);
+    const auto view = live ? live_deployment(in, client) : deployment_log(in, client, line_prefix);
     uint64_t index = 0;
-    std::string shown;
-    bool verbose = id_length(in) == kFullId;
-    bool failure_shown = false;
-    bool promotion_asked = false;
-    constexpr int64_t kWaitReadIntervalNs = 10 * kSecond;
-    int64_t next_wait_read = mono_now() + kWaitReadIntervalNs;
-    std::string wait_shown;
-    auto allocs_of = [&] {
-        return get_list<model::AllocationListStub>(client, "/v1/deployment/allocations/" + deployment_id);
-    };
     while (true) {
         api::QueryParams query;
-        if (index > 0) query = {{"index", std::to_string(index)}, {"wait", "2000ms"}};
+        if (index > 0) query = {{"index", std::to_string(index)}, {"wait", live ? "500ms" : "2000ms"}};
         DROVER_TRY(auto reply, retry_while_unavailable([&] {
                        return client.get("/v1/deployment/" + api::escape_segment(deployment_id), query);
                    }));
@@ -358,40 +346,13 @@ Result<std::string> monitor_deployment(Invocation& in, api::Client& client, cons
         DROVER_CHECK(model::json::decode(reply.body, deployment));
         bool same = reply.index() == index;
         index = reply.index();
-        auto block = deployment_text(deployment, {verbose, in.io.clock()}, in.io.bold("Deployed"));
-        if (verbose) {
-            DROVER_TRY(auto allocs, retry_while_unavailable(allocs_of));
-            block += fmt::format("\n\n{}\n{}", in.io.bold("Allocations"),
-                                 allocs_table(allocs, {verbose, in.io.clock()}));
-        }
-        if (block != shown) printer.print(fmt::format("{}\n{}", format_time(in.io.clock()), block));
-        shown = block;
-        if (!failure_shown && deployment.status() != model::kDeploymentSuccessful) {
-            const auto allocs = allocs_of();  // an extra: without them the rest is still worth showing
-            const auto text = allocs ? first_failure(in, client, *allocs, line_prefix) : "";
-            failure_shown = !text.empty();
-            if (failure_shown) printer.note(text);
-        }
-        if (mono_now() >= next_wait_read) {
-            next_wait_read = mono_now() + kWaitReadIntervalNs;
-            if (const auto wait = update_wait(client, deployment);
-                !wait.empty() && std::exchange(wait_shown, wait) != wait)
-                printer.note(fmt::format("{}{}", line_prefix, visible(wait)));
-        }
-        if (!promotion_asked && waits_for_promotion(deployment)) {
-            promotion_asked = true;
-            const auto id = limit_id(deployment.id(), id_length(in));
-            printer.note(fmt::format(
-                "{0}The canaries are healthy and await promotion. In another terminal, run one of:\n"
-                "{0}  drover deployment promote {1}   # update the remaining allocations\n"
-                "{0}  drover deployment fail {1}      # stop the canaries",
-                line_prefix, id));
-        }
+        DROVER_CHECK(view->show(deployment));
         if (!model::deployment_active(deployment.status())) {
             if (deployment.status() != model::kDeploymentFailed || !auto_reverts(deployment))
                 return deployment.status();
             auto next = rollback_of(client, deployment);
             if (next.empty()) return deployment.status();
+            if (live) in.io.line("Rolling back:");
             DROVER_TRY(auto ignored, monitor_deployment(in, client, next, line_prefix));
             in.io.warn_line(fmt::format("Version {} failed. The last deployment above is its rollback.",
                                         deployment.job_version()));

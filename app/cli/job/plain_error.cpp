@@ -13,6 +13,7 @@ bool is_plain_denial(const Error& error) {
 
 Error plain_error(Error error, std::string_view capability) {
     const std::string text = without_status(error);
+    if (api::request_reason(error) == ErrorReason::TokenExpired) return error;
     if (text == "Permission denied")
         return std::move(error).with_message(fmt::format(
             "Permission denied: this needs a valid token with the capability {} in the namespace. Check the "

@@ -9,6 +9,7 @@
 #include "cli/framework/follow.h"
 #include "cli/framework/namespace_hint.h"
 #include "cli/framework/own_task.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/outage.h"
@@ -22,39 +23,15 @@
 
 namespace drover::cli {
 
-Result<model::Run> find_run_by_prefix(api::Client& client, const std::string& prefix, int64_t now) {
-    constexpr size_t kMatchesReadMax = 1000, kMatchesShownMax = 20;
-    auto runs = get_list<model::Run>(client, "/v1/runs",
-                                     {{"prefix", prefix}, {"per_page", std::to_string(kMatchesReadMax)}});
-    if (!runs && runs.error().code() == Code::NotFound)
-        return Error(Code::NotFound, "the agents do not report runs: upgrade them to 0.3.0");
-    if (!runs) return runs.error();
-    if (runs->empty() || prefix.empty())
-        return make_error(Code::NotFound,
-                          "no run has the ID or prefix {}. To list the runs: drover runs -namespace '*'",
-                          quoted(prefix));
-    std::set<std::pair<std::string, std::string>> seen;  // a job has a record for each time that it ran
-    std::vector<model::Run> matches;
-    for (auto& run : *runs)
-        if (matches.size() < kMatchesShownMax && seen.emplace(run.namespace_(), run.job_id()).second)
-            matches.push_back(std::move(run));
-    if (matches.size() == 1 && runs->size() < kMatchesReadMax) return matches[0];
-    return make_error(Code::AlreadyExists, "Prefix {} matches several runs: type more of the ID\n\n{}",
-                      quoted(prefix), runs_table(matches, client.options().namespace_name == "*", now));
-}
-
 std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, RunRef& ref, bool brief) {
-    const auto parsed = parse_run_ref(in.args[0]);
     ref = {in.args[0], {}};
     auto run = get_run(client, ref.job_id, brief);
     const auto unknown = [&] { return !run && run.error().code() == Code::NotFound; };
-    if (unknown() && !parsed) return fail_text(in, parsed.error()), std::nullopt;
-    if (unknown() && !parsed->indexes.empty()) {
-        ref = *parsed;
-        run = get_run(client, ref.job_id, brief);
-    }
     if (unknown()) {
-        const auto match = find_run_by_prefix(client, ref.job_id, in.io.clock());
+        const auto parsed = parse_run_ref(in.args[0]);
+        if (!parsed) return fail_text(in, parsed.error()), std::nullopt;
+        ref = *parsed;
+        const auto match = find_run(in, client, ref.job_id);
         if (!match && match.error().code() == Code::AlreadyExists)
             return fail_text(in, match.error()), std::nullopt;
         if (match) ref.job_id = match->job_id();
@@ -275,7 +252,8 @@ Command control_command(std::string_view name, std::string_view synopsis, std::s
             .description = description,
             .flags = std::move(flags),
             .args = one_argument("<job>"),
-            .run = control_run};
+            .run = control_run,
+            .destroys_work = name == "job retry"};
 }
 
 }  // namespace
@@ -320,7 +298,8 @@ std::vector<Command> run_commands() {
                         "requeues the caller's index or gang with the task's own identity.",
          .flags = {kIndexGroup, kOthersRun},
          .args = {0, 1, "This command takes either no arguments or one: <job>"},
-         .run = requeue_run},
+         .run = requeue_run,
+         .destroys_work = true},
         {.name = "job cancel",
          .synopsis = "Cancels batch jobs, or some of their indexes",
          .usage = "[options] <job>[[<indexes>]]...",
@@ -329,7 +308,8 @@ std::vector<Command> run_commands() {
                    kOthersRun,
                    {"mine", kBool, "Cancel all of your unfinished runs in the namespace."}},
          .args = {0, kUnlimitedArgs},
-         .run = cancel_runs},
+         .run = cancel_runs,
+         .destroys_work = true},
     };
 }
 

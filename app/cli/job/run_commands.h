@@ -8,8 +8,6 @@
 
 namespace drover::cli {
 
-// Returns the only run whose ID begins with `prefix`, including garbage-collected ones.
-Result<model::Run> find_run_by_prefix(api::Client& client, const std::string& prefix, int64_t now);
 // Parses the argument, and reads its run. A job's exact ID goes before an index suffix and before a prefix.
 // Prints any error.
 std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, RunRef& ref, bool brief);

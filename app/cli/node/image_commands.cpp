@@ -12,6 +12,7 @@
 #include "base/json.h"
 #include "base/strings.h"
 #include "cli/alloc/alloc_stream.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "model/image_tasks.h"

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `node intro` and `node identity` commands.
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "model/json/json.h"

@@ -3,6 +3,7 @@
 #include <thread>
 #include "api/client/request_failure.h"
 #include "cli/framework/follow.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/version.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/node/node_self.h"
 #include "cli/output/format.h"

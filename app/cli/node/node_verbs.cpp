@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "cli/framework/day_duration.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/node/drain_preview.h"
 #include "cli/node/node_self.h"

@@ -12,15 +12,42 @@ namespace {
 
 constexpr int kExitCriticalProblem = 2;
 
+// Puts each description below its problem, and only counts the runs that need no operator.
+std::string problems_for_terminal(const Streams& io, const cluster::ProblemList& list) {
+    std::string text;
+    int informational = 0;
+    for (const auto& problem : list.problems()) {
+        if (problem.severity() == "info") {
+            ++informational;
+            continue;
+        }
+        const auto scope = problem.namespace_().empty() ? "" : " in namespace " + problem.namespace_();
+        const auto since = problem.time() == 0 ? "" : ", " + relative_time(problem.time(), io.clock());
+        text += fmt::format(
+            "{}{}{}\n{}\n",
+            io.bold(fmt::format("{}: {}: {}", problem.severity(), problem.kind(), problem.subject())), scope,
+            since, wrap_text(problem.description(), 4, io.width()));
+    }
+    if (text.empty()) text = "No problems found\n";
+    if (informational > 0)
+        text += fmt::format("Runs that wait for their turn or have failed: {}. See `drover runs`.\n",
+                            informational);
+    text.pop_back();
+    return text;
+}
+
 void print_problems(Invocation& in, const cluster::ProblemList& list) {
     std::vector<Row> rows = {{"Severity", "Problem", "Namespace", "Name", "Time", "Description"}};
     bool about_jobs = false;
     for (const auto& problem : list.problems()) {
         rows.push_back({problem.severity(), problem.kind(), problem.namespace_(), problem.subject(),
                         relative_time(problem.time(), in.io.clock()), problem.description()});
-        about_jobs = about_jobs || !problem.job_id().empty();
+        about_jobs = about_jobs || (!problem.job_id().empty() && problem.severity() != "info");
     }
-    in.io.line(list.problems().empty() ? "No problems found" : table(rows, Empty::Keep));
+    if (in.io.out_is_terminal)
+        in.io.line(problems_for_terminal(in.io, list));
+    else
+        in.io.line(list.problems().empty() ? "No problems found" : table(rows, Empty::Keep));
     if (list.total() > list.problems_size())
         in.io.error_line(fmt::format("\nShowing {} of {} problems", list.problems_size(), list.total()));
     if (!list.unchecked().empty())

@@ -10,6 +10,8 @@
 #include "base/strings.h"
 #include "base/version.h"
 #include "cli/framework/flags.h"
+#include "cli/framework/node_lookup.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/format.h"
@@ -94,6 +96,11 @@ int status(Invocation& in) {
          {std::pair("namespaces", "namespace status"), {"quotas", "quota status"}})
         if (contexts.empty() && !field(field(*value, "Matches"), context).list_value().values().empty())
             return show(candidate, id);
+    if (contexts.empty()) {
+        if (const auto nodes = nodes_named(*client, id); nodes && !nodes->empty())
+            return show("node status", id);
+        if (names_job(*client, id, "/v1/allocations")) return show("job status", id);
+    }
     if (contexts.empty()) return fail(in, "Unable to resolve ID: {}", quoted(id));
     if (!exact.empty()) return show(exact, id);
     if (contexts.size() == 1) return show(verb, id);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // `monitor` and `monitor export`: an agent's current and past log.
 #include "cli/alloc/frames.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"

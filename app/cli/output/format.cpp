@@ -60,6 +60,23 @@ std::string key_values(const KeyValues& pairs) {
     return out;
 }
 
+std::string wrap_text(std::string_view text, size_t indent, size_t width) {
+    std::vector<std::string> lines;
+    const auto add = [&](const std::string& line) {
+        lines.push_back(line.empty() ? "" : std::string(indent, ' ') + line);
+    };
+    for (const auto& paragraph : split(text, '\n')) {
+        std::string line;
+        for (const auto& word : split(paragraph, ' ')) {
+            if (!line.empty() && indent + line.size() + 1 + word.size() > width) add(std::exchange(line, ""));
+            if (!line.empty()) line += ' ';
+            line += word;
+        }
+        add(line);
+    }
+    return join(lines, "\n");
+}
+
 std::string format_time(int64_t unix_ns) {
     return unix_ns < kSecond ? "N/A" : format_local_rfc3339(unix_ns);
 }

@@ -21,6 +21,9 @@ std::string table(const std::vector<Row>& rows, Empty empty = Empty::ShowNone);
 // "Key      = value" lines, the keys padded; empty values are "<none>".
 std::string key_values(const KeyValues& pairs);
 
+// Breaks lines between words, and indents each. No newline at the end.
+std::string wrap_text(std::string_view text, size_t indent, size_t width);
+
 // RFC 3339 in the host's zone, whole seconds; "N/A" for 0 and before.
 std::string format_time(int64_t unix_ns);
 // "26s ago", "1h5m ago", "3s from now"; empty for 0.

@@ -78,7 +78,7 @@ std::string allocs_table(const std::vector<model::AllocationListStub>& allocs, c
         rows[0] = {"ID", "Eval ID", "Node ID"};
         if (with_node_name) rows[0].push_back("Node Name");
     } else {
-        rows[0] = {"ID", "Node ID"};
+        rows[0] = {"ID", options.names_nodes ? "Node" : "Node ID"};
     }
     for (const char* title : {"Task Group", "Version", "Desired", "Status", "Created", "Modified"})
         rows[0].push_back(title);
@@ -93,7 +93,8 @@ std::string allocs_table(const std::vector<model::AllocationListStub>& allocs, c
             row = {alloc->id(), alloc->eval_id(), alloc->node_id()};
             if (with_node_name) row.push_back(alloc->node_name());
         } else {
-            row = {limit_id(alloc->id(), kShortId), limit_id(alloc->node_id(), kShortId)};
+            row = {limit_id(alloc->id(), kShortId),
+                   options.names_nodes ? alloc->node_name() : limit_id(alloc->node_id(), kShortId)};
         }
         auto when = [&](int64_t ns) {
             return options.verbose ? format_time(ns) : relative_time(ns, options.now_ns);

@@ -26,7 +26,8 @@ namespace drover::cli {
 struct ShowOptions {
     bool verbose = false;
     int64_t now_ns = 0;
-    bool with_index = false;  // adds a column to the allocations of a batch job that has several
+    bool with_index = false;   // adds a column to the allocations of a batch job that has several
+    bool names_nodes = false;  // in place of their IDs
 };
 
 // The Allocations table of job, eval and node status; newest first. "No allocations placed" when empty.

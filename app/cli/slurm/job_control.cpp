@@ -6,6 +6,7 @@
 #include "base/strings.h"
 #include "cli/alloc/alloc_stream.h"
 #include "cli/framework/own_task.h"
+#include "cli/framework/resolver.h"
 #include "cli/slurm/job_fields.h"
 #include "cli/slurm/step_worker.h"
 #include "cli/submit/run_spec.h"

@@ -6,6 +6,7 @@
 
 #include "base/file_pattern.h"
 #include "base/number_list.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/job/run_ref.h"
 #include "cli/slurm/columns.h"

@@ -3,6 +3,7 @@
 #include <re2/re2.h>
 
 #include "base/strings.h"
+#include "cli/framework/resolver.h"
 #include "cli/slurm/columns.h"
 #include "cli/slurm/field_names.h"
 #include "cli/slurm/job_fields.h"

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// `drover job logs`: the output of a job, or of some of its indexes.
-#include "cli/framework/support.h"
+#include "cli/submit/job_logs.h"
+
+#include "base/strings.h"
+#include "cli/alloc/resumable_stream.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/plain_error.h"
 #include "cli/job/run_commands.h"
@@ -19,36 +21,86 @@ bool has_task_named(const RunWatcher& watcher, const std::string& task) {
     return !any_known;
 }
 
-bool find_service(api::Client& client, const std::string& name, RunRef& ref) {
-    const auto parsed = parse_run_ref(name);
-    ref = parsed ? *parsed : RunRef{name, {}};
+bool has_started_task(const model::AllocationListStub& alloc) {
+    return std::ranges::any_of(alloc.task_states(),
+                               [](const auto& task) { return task.second.started_at() > 0; });
+}
+
+// Returns the ID of a periodic or parameterized job's newest child.
+Result<std::string> latest_launch(api::Client& client, const model::Job& parent) {
+    DROVER_TRY(auto children,
+               get_list<model::JobListStub>(client, "/v1/jobs", {{"prefix", parent.id() + "/"}}));
+    std::erase_if(children, [&](const auto& child) { return child.parent_id() != parent.id(); });
+    if (!children.empty()) return std::ranges::max(children, {}, &model::JobListStub::create_index).id();
+    return make_error(Code::NotFound, "Job {} has no runs with logs. To start one: drover job {} {}",
+                      quoted(parent.id()), model::is_parameterized(parent) ? "dispatch" : "periodic force",
+                      shell_word(parent.id()));
+}
+
+struct LogSubject {
+    RunRef ref;
+    bool is_service = false;
+};
+
+// Prints any error.
+std::optional<LogSubject> find_log_subject(Invocation& in, api::Client& client) {
+    auto ref = parse_run_ref(in.args[0]).value_or(RunRef{in.args[0], {}});
     model::Job job;
-    return client.get_message(job_path(ref.job_id), job) && !model::runs_to_completion(job.type());
+    if (!client.get_message(job_path(ref.job_id), job)) {
+        // Only the list of jobs has services, and only that of runs has garbage-collected ones.
+        const auto jobs =
+            get_list<model::JobListStub>(client, "/v1/jobs", {{"prefix", ref.job_id}, {"per_page", "2"}});
+        const bool is_service_prefix = jobs && jobs->size() == 1 && !parse_uint(ref.job_id) &&
+                                       !model::runs_to_completion(jobs->front().type()) &&
+                                       !get_run(client, ref.job_id, true);
+        if (is_service_prefix) return LogSubject{{jobs->front().id(), ref.indexes}, true};
+    } else if (model::is_periodic(job) || model::is_parameterized(job)) {
+        const auto child = latest_launch(client, job);
+        if (!child) return fail_text(in, child.error()), std::nullopt;
+        print_run_note(in.io, fmt::format("Using {}, the latest run of {}", *child, quoted(job.id())));
+        return LogSubject{{*child, ref.indexes}};
+    } else if (!model::runs_to_completion(job.type())) {
+        return LogSubject{ref, true};
+    }
+    if (!find_named_run(in, client, ref, true)) return std::nullopt;
+    return LogSubject{ref};
 }
 
 int job_logs(Invocation& in) {
     auto client = make_client(in);
-    RunRef ref;
-    if (!client) return kExitError;
-    const bool service = find_service(*client, in.args[0], ref);
-    if (!service && !find_named_run(in, *client, ref, true)) return kExitError;
-    RunWatcher watcher(in.io, *client, ref, service);
-    if (const auto read = watcher.update(); !read)
-        return fail(in, "Error querying run: {}", plain_error(read.error()));
-    if (watcher.run().archived())
-        return fail(in, "Run {} {}, and its logs have been garbage-collected", ref.job_id,
-                    describe_run(watcher.run()));
-    if (in.given("task") && !has_task_named(watcher, in.text("task")))
-        return fail(in, "No allocation of {} has a task {}", in.args[0], quoted(in.text("task")));
-    const auto complete = print_run_output(in.io, *client, watcher, in.on("f"), in.text("task"));
-    if (!complete) return fail(in, "Error following the run: {}", plain_error(complete.error()));
-    if (watcher.allocations().empty())
-        print_run_note(in.io, fmt::format("There is no output: {} {}", in.args[0],
-                                          service ? "has no allocations" : describe_run(watcher.run())));
-    return *complete ? kExitOk : kExitError;
+    return client ? print_job_logs(in, *client) : kExitError;
 }
 
 }  // namespace
+
+int print_job_logs(Invocation& in, api::Client& client) {
+    if (in.number("n") < 0) return fail(in, "-n is {}, expected at least 0", in.number("n"));
+    OutputSelection selection{.follow = in.on("f"), .task = in.text("task")};
+    if (in.given("n") || in.on("tail"))
+        selection.last_lines = in.given("n") ? in.number("n") : kTailLinesDefault;
+    const auto subject = find_log_subject(in, client);
+    if (!subject) return kExitError;
+    RunWatcher watcher(in.io, client, subject->ref, subject->is_service);
+    if (const auto read = watcher.update(); !read)
+        return fail(in, "Error querying run: {}", plain_error(read.error()));
+    if (watcher.run().archived())
+        return fail(in, "Run {} {}, and its logs have been garbage-collected", subject->ref.job_id,
+                    describe_run(watcher.run()));
+    if (in.given("task") && !has_task_named(watcher, in.text("task")))
+        return fail(in, "No allocation of {} has a task {}", in.args[0], quoted(in.text("task")));
+    const auto complete = print_run_output(in.io, client, watcher, selection);
+    if (!complete) return fail(in, "Error following the run: {}", plain_error(complete.error()));
+    if (watcher.allocations().empty())
+        print_run_note(in.io,
+                       fmt::format("There is no output: {} {}", in.args[0],
+                                   subject->is_service ? "has no allocations" : describe_run(watcher.run())));
+    else if (in.io.err_is_terminal && std::ranges::none_of(watcher.allocations(), has_started_task))
+        print_run_note(in.io,
+                       fmt::format("There is no output, because no task has started. To see why: drover job "
+                                   "status {}",
+                                   shell_word(subject->ref.job_id)));
+    return *complete ? kExitOk : kExitError;
+}
 
 std::vector<Command> job_logs_commands() {
     return {
@@ -56,9 +108,12 @@ std::vector<Command> job_logs_commands() {
          .synopsis = "Prints or follows the output of a job",
          .usage = "[options] <job>",
          .description = "Prints the standard output and standard error of every index and attempt, or of a "
-                        "service's current allocations. JOB[3] or "
+                        "service's current allocations. A periodic or parameterized job stands for its "
+                        "latest run. JOB[3] or "
                         "JOB[0-9,12] selects indexes. Exits with 1 if some of the output is missing.",
          .flags = {{"f", kBool, "Wait while the job is queued, and stream its output until it has ended."},
+                   {"n", kInt, "Begin with this many lines from the end of each log."},
+                   {"tail", kBool, "The same as -n 10."},
                    {"task", kText, "Show only this task's output."}},
          .args = one_argument("<job>"),
          .run = job_logs}};

@@ -7,6 +7,8 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/alloc/frames.h"
+#include "cli/alloc/resumable_stream.h"
+#include "cli/output/format.h"
 
 namespace drover::cli {
 namespace {
@@ -24,16 +26,40 @@ class LogCopy {
             const std::function<void(std::string_view)>& write)
         : client_(client), logs_(logs), type_(type), write_(write) {}
 
+    // Copies the last lines, and moves the cursor to the end.
+    Status copy_tail(int64_t lines) {
+        DROVER_TRY(const int64_t span, span_of_lines(client_, path(), {{"task", logs_.task}, {"type", type_}},
+                                                     std::max<int64_t>(lines, 1)));
+        std::string text;
+        DROVER_CHECK(stream("end", span, false, [&](const model::StreamFrame& frame) {
+            if (!frame.data().empty()) cursor_.move_past(frame);
+            text += frame.data();
+            return true;
+        }));
+        write_(lines > 0 ? last_lines(text, lines) : "");
+        is_near_end_ = true;
+        return {};
+    }
+
     // Copies from the cursor until the stream ends. Returns true if there was new output.
     Result<bool> copy(bool follow) {
-        bool found = false;
-        DROVER_CHECK(stream("start", cursor_.resume(), follow, [&](const model::StreamFrame& frame) {
+        // A stream from the start repeats all rotated files, so after a tail, one from near the end is tried
+        // first.
+        constexpr int64_t kNearEndBytes = 64 << 10;
+        const bool from_end = std::exchange(is_near_end_, false);
+        const int64_t offset = cursor_.resume();
+        bool found = false, checks_start = from_end, began_too_late = false;
+        const auto on_frame = [&](const model::StreamFrame& frame) {
+            began_too_late =
+                !frame.data().empty() && std::exchange(checks_start, false) && cursor_.is_before(frame);
+            if (began_too_late) return false;
             const auto data = cursor_.take(frame);
             found |= !data.empty();
             if (!data.empty() || frame.data().empty()) write_(data);
             return logs_.state != TaskLogs::State::Abandoned;
-        }));
-        return found;
+        };
+        DROVER_CHECK(stream(from_end ? "end" : "start", from_end ? kNearEndBytes : offset, follow, on_frame));
+        return began_too_late ? copy(follow) : found;
     }
 
     // An agent that shuts down can also end a stream normally, so only the end of a finished task's log
@@ -82,6 +108,8 @@ class LogCopy {
     bool has_gap() const { return cursor_.has_gap(); }
 
  private:
+    std::string path() const { return "/v1/client/fs/logs/" + logs_.alloc_id; }
+
     Status stream(const char* origin, int64_t offset, bool follow,
                   std::function<bool(const model::StreamFrame&)> on_frame) {
         FrameReader reader(std::move(on_frame));
@@ -90,8 +118,8 @@ class LogCopy {
                                         {"origin", origin},
                                         {"offset", std::to_string(offset)},
                                         {"follow", follow ? "true" : "false"}};
-        DROVER_CHECK(client_.stream("/v1/client/fs/logs/" + logs_.alloc_id, query,
-                                    [&](std::string_view bytes) { return reader.feed(bytes); }));
+        DROVER_CHECK(
+            client_.stream(path(), query, [&](std::string_view bytes) { return reader.feed(bytes); }));
         return reader.finish();
     }
 
@@ -107,6 +135,7 @@ class LogCopy {
     const std::string& type_;
     const std::function<void(std::string_view)>& write_;
     LogCursor cursor_;
+    bool is_near_end_ = false;
 };
 
 }  // namespace
@@ -132,6 +161,16 @@ std::string_view LogCursor::take(const model::StreamFrame& frame) {
     return data;
 }
 
+void LogCursor::move_past(const model::StreamFrame& frame) {
+    file_ = log_file_number(frame);
+    offset_ = frame.offset();
+}
+
+bool LogCursor::is_before(const model::StreamFrame& frame) const {
+    return std::pair(file_, offset_) <
+           std::pair(log_file_number(frame), frame.offset() - std::ssize(frame.data()));
+}
+
 bool LogCursor::is_at_end_of(const model::StreamFrame& frame) const {
     return log_file_number(frame) == file_ && frame.offset() == offset_;
 }
@@ -139,9 +178,10 @@ bool LogCursor::is_at_end_of(const model::StreamFrame& frame) const {
 Status copy_task_log(api::Client& client, const TaskLogs& logs, const std::string& type, bool follow,
                      const std::function<void(std::string_view)>& write) {
     LogCopy copy(client, logs, type, write);
+    if (logs.last_lines) DROVER_CHECK(copy.copy_tail(*logs.last_lines));
     if (follow)
         DROVER_CHECK(copy.follow());
-    else
+    else if (!logs.last_lines)
         DROVER_CHECK(copy.copy(false));
     if (!copy.has_gap()) return {};
     return Error(Code::OutOfRange, "log rotation removed a part before it was read");

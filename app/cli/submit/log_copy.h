@@ -3,6 +3,7 @@
 #pragma once
 #include <atomic>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "api/client/client.h"
@@ -18,6 +19,9 @@ class LogCursor {
     int64_t resume();
     // Returns the part of the frame's data that is new, and moves past it.
     std::string_view take(const model::StreamFrame& frame);
+    void move_past(const model::StreamFrame& frame);
+    // Returns true if there may be output between this position and the frame.
+    bool is_before(const model::StreamFrame& frame) const;
     bool is_at_end_of(const model::StreamFrame& frame) const;
     // Returns true if rotation removed output before it was read.
     bool has_gap() const { return has_gap_; }
@@ -38,6 +42,7 @@ struct TaskLogs {
     };
     std::string alloc_id;
     std::string task;
+    std::optional<int64_t> last_lines;          // omits what is before these
     std::atomic<State> state = State::Running;  // set by another thread
 };
 

@@ -37,13 +37,15 @@ class OutputCopier {
     OutputCopier& operator=(const OutputCopier&) = delete;
 
     // Starts to copy a task's logs, or updates the task's state.
-    void track(const model::AllocationListStub& alloc, const std::string& task, TaskLogs::State state) {
+    void track(const model::AllocationListStub& alloc, const std::string& task, TaskLogs::State state,
+               std::optional<int64_t> last_lines) {
         const auto [entry, added] = sources_.try_emplace(std::pair(alloc.id(), task));
         auto& source = entry->second;
         source.logs.state = state;
         if (!added) return;
         source.logs.alloc_id = alloc.id();
         source.logs.task = task;
+        source.logs.last_lines = last_lines;
         // A service's allocations can share a name, and do not end.
         source.name = watcher_.is_service() ? alloc.id() : alloc.name();
         source.node = alloc.node_name();
@@ -190,7 +192,8 @@ TaskLogs::State log_state_of(const model::AllocationListStub& alloc, bool run_en
 }
 
 // Returns true if an allocation is still active.
-bool track_started_tasks(const RunWatcher& watcher, const std::string& only_task, OutputCopier& copier) {
+bool track_started_tasks(const RunWatcher& watcher, const std::string& only_task,
+                         std::optional<int64_t> last_lines, OutputCopier& copier) {
     bool active = false;
     std::set<std::string> ids;
     for (const auto& alloc : watcher.allocations()) {
@@ -200,7 +203,7 @@ bool track_started_tasks(const RunWatcher& watcher, const std::string& only_task
         for (const auto& [task, progress] : alloc.task_states())
             if (progress.started_at() > 0 && (only_task.empty() || task == only_task))
                 started.emplace(progress.started_at(), task);
-        for (const auto& [time, task] : started) copier.track(alloc, task, state);
+        for (const auto& [time, task] : started) copier.track(alloc, task, state, last_lines);
         active |= state == TaskLogs::State::Running;
     }
     copier.keep_only(ids);
@@ -209,12 +212,13 @@ bool track_started_tasks(const RunWatcher& watcher, const std::string& only_task
 
 }  // namespace
 
-Result<bool> print_run_output(const Streams& io, const api::Client& client, RunWatcher& watcher, bool follow,
-                              const std::string& task) {
+Result<bool> print_run_output(const Streams& io, const api::Client& client, RunWatcher& watcher,
+                              const OutputSelection& selection) {
+    const bool follow = selection.follow;
     OutputCopier copier(io, client, watcher, follow);
-    for (;;) {
+    for (auto last_lines = selection.last_lines;; last_lines.reset()) {
         if (follow) watcher.report_repeats();
-        const bool active = track_started_tasks(watcher, task, copier);
+        const bool active = track_started_tasks(watcher, selection.task, last_lines, copier);
         const bool ended = watcher.run().ended();
         if (!follow || (ended && !active)) return copier.finish();
         watcher.report_wait();

@@ -5,9 +5,15 @@
 
 namespace drover::cli {
 
-// Prints the output of every attempt, of all tasks or only of `task`. With `follow`, returns when the run has
-// ended. The watcher must have been updated. Returns false if some output is missing, which it has reported.
-Result<bool> print_run_output(const Streams& io, const api::Client& client, RunWatcher& watcher, bool follow,
-                              const std::string& task = "");
+struct OutputSelection {
+    bool follow = false;                     // until the run has ended
+    std::string task = {};                   // empty for all
+    std::optional<int64_t> last_lines = {};  // of each log that exists already
+};
+
+// Prints the output of every attempt. The watcher must have been updated. Returns false if some output is
+// missing, which it has reported.
+Result<bool> print_run_output(const Streams& io, const api::Client& client, RunWatcher& watcher,
+                              const OutputSelection& selection);
 
 }  // namespace drover::cli

@@ -152,7 +152,7 @@ int stay_attached(Streams& io, api::Client& client, const RunSpec& spec, const I
         DROVER_CHECK(watcher.update());
         if (spec.session_through_exec) return run_exec_session(io, client, watcher, spec);
         if (spec.session) return run_terminal_session(io, client, watcher, spec, interrupt);
-        DROVER_CHECK(print_run_output(output, client, watcher, true));
+        DROVER_CHECK(print_run_output(output, client, watcher, {.follow = true}));
         return {};
     };
     if (const auto followed = follow(); !followed) {

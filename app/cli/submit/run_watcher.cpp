@@ -6,7 +6,7 @@
 #include "cli/framework/error_text.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
-#include "cli/job/first_failure.h"
+#include "cli/job/task_failure.h"
 #include "cli/submit/run_gpus.h"
 #include "model/interruption_text.h"
 #include "model/node_faults.h"
@@ -157,7 +157,8 @@ void RunWatcher::report_repeats() {
                    (!alloc.followup_eval_id().empty() || !alloc.next_allocation().empty())) {
             note =
                 fmt::format("Retrying {}, which failed on node {:?}", subject_of(alloc), alloc.node_name());
-            if (const auto cause = failure_event(alloc); !cause.empty()) note += fmt::format(" ({})", cause);
+            if (const auto cause = task_failure(alloc).event; !cause.empty())
+                note += fmt::format(" ({})", cause);
         }
         if (note.empty()) continue;
         reported_allocs_.insert(alloc.id());

@@ -5,10 +5,11 @@
 #include "base/strings.h"
 #include "cli/alloc/alloc_port_forward.h"
 #include "cli/framework/own_task.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/plain_error.h"
-#include "cli/job/run_commands.h"
+#include "cli/job/run_ref.h"
 #include "cli/submit/node_offer.h"
 #include "cli/submit/run_gpus.h"
 #include "cli/submit/run_submission.h"
@@ -71,14 +72,15 @@ Status apply_site_policy(const Invocation& in, api::Client& client, const model:
     return {};
 }
 
-// Replaces numbers and unique prefixes with IDs. The servers refuse whatever is unknown.
-Status resolve_dependencies(api::Client& client, RunSpec& spec) {
+// Replaces numbers, names and unique prefixes with IDs. The servers refuse whatever is unknown.
+Status resolve_dependencies(const Invocation& in, api::Client& client, RunSpec& spec) {
     for (auto& dependency : std::exchange(spec.dependencies, {})) {
         const auto name = dependency.job_id();
-        auto run = get_run(client, name, true);
-        const bool is_ambiguous = parse_uint(name) && !run && run.error().code() == Code::InvalidArgument;
+        const auto run = find_run(in, client, name);
+        const Code code = run ? Code::NotFound : run.error().code();
+        const bool is_ambiguous =
+            code == Code::AlreadyExists || (code == Code::InvalidArgument && parse_uint(name));
         if (is_ambiguous) return run.error();
-        if (!run && run.error().code() == Code::NotFound) run = find_run_by_prefix(client, name, unix_now());
         if (run) dependency.set_job_id(run->job_id());
         add_dependency(std::move(dependency), spec);
     }
@@ -127,7 +129,8 @@ int submit_run(Invocation& in) {
     if (!script_note) return refuse(script_note.error());
     if (!script_note->empty()) print_run_note(in.io, *script_note);
     apply_defaults(in, *ns, *spec);
-    if (const auto resolved = resolve_dependencies(client, *spec); !resolved) return refuse(resolved.error());
+    if (const auto resolved = resolve_dependencies(in, client, *spec); !resolved)
+        return refuse(resolved.error());
     const auto note = choose_workspace(*ns, directory.string(), *spec);
     if (!note) return refuse(note.error());
     if (!note->empty()) print_run_note(in.io, *note);

@@ -3,6 +3,7 @@
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/namespace_hint.h"
+#include "cli/framework/resolver.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/show.h"
