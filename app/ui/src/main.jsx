@@ -10,7 +10,7 @@ import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hook
 import { access, allows, hasNoAccess, startAccess } from './data/access.js';
 import { redirect } from './data/redirects.js';
 import { named, place, region, startRouting } from './data/route.js';
-import { link, startStream } from './data/stream.js';
+import { link, otherServers, startStream } from './data/stream.js';
 import { Tokens } from './pages/tokens.jsx';
 import { Toast } from './parts/action.jsx';
 import { Empty, Head, Loading } from './parts/basics.jsx';
@@ -38,6 +38,23 @@ function Guarded({ Page = NotFound, ...props }) {
     <p class="notice bad" role="alert">
       This page failed to render: {error.message}
     </p>
+  );
+}
+
+function OtherServers() {
+  const origins = otherServers.use();
+  if (!origins.length) return null;
+  return (
+    <>
+      {' '}
+      Open it on another server, where you may have to sign in again:
+      {origins.map((origin) => (
+        <>
+          {' '}
+          <a href={`${origin}${location.pathname}${location.search}`}>{new URL(origin).host}</a>
+        </>
+      ))}
+    </>
   );
 }
 
@@ -71,6 +88,7 @@ function App() {
         {(state === 'unreachable' || reason) && (
           <p class="notice bad" role="alert">
             {reason ? `Live updates failed: ${reason}` : 'The agent is unreachable'}. This page may be out of date.
+            <OtherServers />
           </p>
         )}
         <SignInFromUrl />

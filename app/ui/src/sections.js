@@ -12,6 +12,7 @@ import { namespaces } from './pages/namespaces.jsx';
 import { Node, Nodes } from './pages/nodes.jsx';
 import { Plugins } from './pages/plugins.jsx';
 import { pools } from './pages/pools.jsx';
+import { RunRecord, Runs } from './pages/runs.jsx';
 import { Servers } from './pages/servers.jsx';
 import { Service, Services } from './pages/services.jsx';
 import { Submit } from './pages/submit.jsx';
@@ -27,6 +28,7 @@ export const SECTIONS = [
   { path: '', name: 'Overview', key: 'c', List: Cluster },
   ...group('Workloads', [
     { path: 'jobs', name: 'Jobs', key: 'j', need: 'list-jobs|read-job', List: Jobs, One: Job, tabs: JOB_TABS },
+    { path: 'runs', name: 'Runs', key: 'q', need: 'read-job', List: Runs, One: RunRecord },
     {
       path: 'allocations',
       name: 'Allocations',

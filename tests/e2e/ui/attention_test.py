@@ -92,10 +92,11 @@ class Attention(AclPageTest):
         page, table = self.visit("/ui/"), self.cli(self.root, "health")
         self.assertEqual(table.returncode, 2)
         problems = json.loads(self.cli(self.root, "health", "-json").stdout)["Problems"]
-        self.assertEqual([each["Severity"] for each in problems], ["critical"] * 4 + ["warning"] * 4)
-        for problem in problems:
+        self.assertEqual([each["Severity"] for each in problems], ["critical"] * 4 + ["warning"] * 3 + ["info"])
+        for problem in problems[:-1]:
             page.see(problem["Subject"], problem["Description"], within=".attention")
             self.assertIn(problem["Description"], table.stdout)
+        self.assertNotIn("finetune", page.text(".attention"))
         page.see("Reserved 6", "Used 3.6", within="[aria-label=GPUs]")
         self.audit("overview")
         page.click("Awaiting promotion", ".attention .status")
@@ -166,7 +167,7 @@ class Attention(AclPageTest):
         page.type(END)
         page.until("the last column's values", lambda: re.search(r"vision: \S+ GPUs", page.text()))
         page.click("finetune")
-        page.see("Placement failures", "Expected start\nin ")
+        page.see("In the queue", "Expected start\nin ")
         self.audit("job-queued")
 
     def test_a_node_shows_reserved_and_used_resources_and_its_fault(self) -> None:

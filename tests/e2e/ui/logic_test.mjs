@@ -4,7 +4,15 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { volumesOf } from '../../../app/ui/src/data/model.js';
 import { restartInTurn } from '../../../app/ui/src/data/restart.js';
-import { allocDetails, healthCounts, healthFilters, jobHealth } from '../../../app/ui/src/data/summaries.js';
+import {
+  allocDetails,
+  commandOf,
+  healthCounts,
+  healthFilters,
+  jobHealth,
+  quotaRows,
+  timeLeft,
+} from '../../../app/ui/src/data/summaries.js';
 
 test('filters count runs apart from the jobs that they are folded under', () => {
   const job = (ID, Status, ParentID = '') => ({ ID, Status, ParentID, Namespace: 'default' });
@@ -99,4 +107,35 @@ test('a restart stops at the first allocation that fails', async () => {
     message: 'The restart stopped at b (b): its status is failed. 1 more allocation was not restarted.',
   });
   assert.deepEqual(log, ['a', 'b']);
+});
+
+test('an array is not degraded by its queue, and ends with its outcome', () => {
+  const Health = { Status: 'degraded', Running: 2, Queued: 8, Failed: 0, Unknown: 0 };
+  assert.equal(jobHealth({ Type: 'batch', Health }), 'running');
+  assert.equal(jobHealth({ Type: 'service', Health }), 'degraded');
+  assert.equal(jobHealth({ Type: 'batch', Health: { ...Health, Failed: 1 } }), 'degraded');
+  assert.equal(jobHealth({ Type: 'batch', Health: { ...Health, Failed: 1, Outcome: 'failed' } }), 'failed');
+});
+
+test('a command is shown as it was typed', () => {
+  const Config = { command: 'sh', args: ['-c', "echo $${HOME} it's", 3] };
+  assert.equal(commandOf({ Config }), "sh -c 'echo ${HOME} it'\\''s' 3");
+  assert.equal(commandOf({}), '');
+});
+
+test('the time left is that of the oldest running index', () => {
+  const index = (Status, minute) => ({ Status, StartTime: new Date(minute * 6e4).toISOString() });
+  const Indexes = [index('succeeded', 1), index('running', 5), index('running', 8)];
+  assert.equal(timeLeft({ TimeLimit: 600e9, Indexes }, 9 * 6e4), 6 * 6e4);
+  assert.equal(timeLeft({ TimeLimit: 0, Indexes }, 0), null);
+});
+
+test('a team borrows what exceeds its guarantee', () => {
+  const gpus = (Count) => [{ Name: 'gpu', Count }];
+  const own = { Hash: 'a', Guaranteed: { Devices: gpus(4) }, RegionLimit: { MemoryMB: 1000, Devices: gpus(8) } };
+  const usage = { Used: { a: { RegionLimit: { MemoryMB: 300 } } }, Devices: { gpu: 6.5 } };
+  assert.deepEqual(quotaRows({ Limits: [{ Hash: 'elsewhere' }, own] }, usage), [
+    { resource: 'gpu', used: 6.5, guaranteed: 4, borrowed: 2.5, limit: 8 },
+    { resource: 'Memory', used: 300, guaranteed: null, borrowed: null, limit: 1000 },
+  ]);
 });

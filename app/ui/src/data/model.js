@@ -35,6 +35,13 @@ export function duration(ms) {
   return `${Math.floor(ms / size)} ${unit}`;
 }
 
+// Like duration(), with the minutes of anything longer than an hour.
+export function longDuration(ms) {
+  const minutes = Math.floor(ms / 6e4);
+  if (minutes < 60) return duration(ms);
+  return `${Math.floor(minutes / 60)} h${minutes % 60 ? ` ${minutes % 60} min` : ''}`;
+}
+
 export function groupBy(list, key) {
   const groups = new Map();
   for (const item of list) {

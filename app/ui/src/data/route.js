@@ -74,6 +74,7 @@ export function named(rest, tabs = []) {
 const escape = encodeURIComponent;
 export const to = {
   job: (id, namespace) => `/ui/jobs/${escape(id)}@${escape(namespace)}`,
+  record: (id, namespace) => `/ui/runs/${escape(id)}@${escape(namespace)}`,
   edit: (id, namespace) => `/ui/run/${escape(id)}@${escape(namespace)}`,
   alloc: (id) => `/ui/allocations/${escape(id)}`,
   node: (id) => `/ui/clients/${escape(id)}`,

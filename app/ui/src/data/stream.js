@@ -11,7 +11,12 @@ import { pause, signal } from './signal.js';
 export const link = signal({ state: 'connecting' });
 
 const SILENCE_MS_MAX = 75_000; // the agent sends a heartbeat every 30 s
+const PROBE_INTERVAL_MS = 7000;
+const PROBE_TIMEOUT_MS = 10_000;
 const listeners = new Set();
+
+// The origins of the region's other servers, as the agent last reported them.
+export const otherServers = signal([]);
 
 export function onEvent(listener, abort) {
   listeners.add(listener);
@@ -63,14 +68,34 @@ async function follow(abort) {
   }
 }
 
+// Returns whether the agent responds at all. A machine that has lost power closes no connection.
+async function probe() {
+  try {
+    const response = await request('/v1/status/servers', { abort: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
+    const others = (await response.json()).Servers.filter((origin) => origin !== location.origin);
+    if (`${others}` !== `${otherServers.get()}`) otherServers.set(others);
+    return true;
+  } catch (error) {
+    return Boolean(error.status);
+  }
+}
+
 export function startStream() {
   let controller;
-  const restart = () => {
+  const connect = (state) => {
     controller?.abort();
     controller = new AbortController();
-    link.set({ state: document.hidden ? 'hidden' : 'connecting' });
+    link.set({ state: document.hidden ? 'hidden' : state });
     if (!document.hidden) follow(controller.signal);
   };
+  const restart = () => connect('connecting');
+  const watch = async () => {
+    const responds = document.hidden || (await probe());
+    // In both cases, the current connection may wait for ever.
+    if (responds === (link.get().state === 'unreachable')) connect('unreachable');
+    setTimeout(watch, PROBE_INTERVAL_MS);
+  };
+  watch();
   token.on(restart);
   region.on(restart);
   document.addEventListener('visibilitychange', restart);

@@ -2,7 +2,12 @@
 // Pure functions that sum up the health of jobs, allocations and tasks.
 import { compare, count, ended, groupBy, moment, number } from './model.js';
 
-export function jobHealth({ Health, Status }) {
+// An array that runs some of its indexes while the others wait for their turn is working as intended.
+const onlyQueues = ({ Running, Failed, Unknown, Unhealthy = 0 }) => Running > 0 && Failed + Unknown + Unhealthy === 0;
+
+export function jobHealth({ Health, Status, Type }) {
+  if (Health?.Status === 'degraded' && Health.Outcome) return Health.Outcome;
+  if (Health?.Status === 'degraded' && Type === 'batch' && onlyQueues(Health)) return 'running';
   if (['failed', 'degraded'].includes(Health?.LastRunStatus)) return 'last run failed';
   if (Health?.Waits && ['starting', 'deploying', 'scheduled'].includes(Health.Status)) return 'waiting';
   if (Health?.Status === 'deploying' && Health.Unhealthy >= Health.Running) return 'unhealthy';
@@ -23,6 +28,48 @@ export function healthCounts({ Status, Running, Starting, Queued, Unknown, Faile
     failed: Failed,
     complete: Complete,
   };
+}
+
+const shellWord = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
+// Returns a task's command line. A job file doubles the first character of `${` and `%{` to keep them as text.
+export function commandOf({ Config }) {
+  const words = [Config?.command, ...[Config?.args ?? []].flat()].filter((word) => word != null);
+  return words.map((word) => shellWord(`${word}`.replace(/([$%])\1\{/g, '$1{'))).join(' ');
+}
+
+// Returns the ms until the first running index of a run reaches its time limit, or null.
+export function timeLeft({ TimeLimit, Indexes }, now) {
+  const running = (Indexes ?? []).filter(({ Status }) => Status === 'running');
+  if (!TimeLimit || !running.length) return null;
+  const start = Math.min(...running.map((index) => moment(index.TaskStartTime ?? index.StartTime)));
+  return Math.max(0, start + TimeLimit / 1e6 - now);
+}
+
+// Returns {resource, used, guaranteed, borrowed, limit} for each resource that the quota names in the region of `usage`.
+export function quotaRows(quota, usage) {
+  const own = quota.Limits?.find(({ Hash }) => usage.Used?.[Hash]);
+  if (!own) return [];
+  const row = (resource, used, guaranteed, limit) => ({
+    resource,
+    used,
+    guaranteed: guaranteed || null,
+    borrowed: guaranteed ? Math.max(0, used - guaranteed) : null,
+    limit,
+  });
+  const { RegionLimit: limits, Guaranteed: guarantees } = own;
+  const device = (amounts, name) => amounts?.Devices?.find(({ Name }) => Name === name)?.Count;
+  const names = new Set([guarantees, limits].flatMap((amounts) => amounts?.Devices ?? []).map(({ Name }) => Name));
+  const fields = Object.entries({ CPU: 'CPU', Cores: 'Cores', Memory: 'MemoryMB', Allocations: 'Allocations' });
+  return [
+    ...[...names].map((name) => row(name, usage.Devices?.[name] ?? 0, device(guarantees, name), device(limits, name))),
+    // For these, a limit of 0 means none, and a negative one forbids all use.
+    ...fields
+      .filter(([, field]) => guarantees?.[field] || limits?.[field])
+      .map(([resource, field]) =>
+        row(resource, usage.Used[own.Hash].RegionLimit?.[field] ?? 0, guarantees?.[field], limits?.[field] ? Math.max(0, limits[field]) : null),
+      ),
+  ];
 }
 
 export const keyOf = (job, id = job.ID) => `${id}@${job.Namespace}`;

@@ -17,8 +17,8 @@ import { Diff } from '../parts/diff.jsx';
 import { Failures } from '../parts/failures.jsx';
 import { RestartButton } from '../parts/job_restart.jsx';
 import { DispatchButton, JobLinks, NextLaunch } from '../parts/job_tools.jsx';
-import { QueuePosition } from '../parts/queue.jsx';
-import { RunCard } from '../parts/run.jsx';
+import { QueueCard } from '../parts/queue.jsx';
+import { RunCards } from '../parts/run.jsx';
 import { TaskActions } from '../parts/task_actions.jsx';
 import { Timeline } from '../parts/timeline.jsx';
 import { EvalTable } from './evaluations.jsx';
@@ -119,8 +119,26 @@ function Overview({ job, summary, health }) {
   const services = useQuery(pathOf(job, '/services'), ofJob(job.ID, job.Namespace, 'Service')).data;
   const checked = useMemo(() => withChecks(allocs.data ?? [], services), [allocs.data, services]);
   const byGroup = groupBy(checked, (alloc) => alloc.TaskGroup);
+  const isRun = job.Type.endsWith('batch') && !hasRuns(job);
+  const Blocked = job.Type === 'batch' ? QueueCard : Card;
+  const notices = (
+    <>
+      <JobWaits waits={health?.Waits} />
+      {health?.Description && (health.AllocID || !failed) && <JobDiagnosis health={health} namespace={job.Namespace} />}
+      {failed && (
+        <Blocked job={job} title="Placement failures" kind="diagnosis warn" tools={<a href={to.eval(failed.ID)}>Evaluation</a>}>
+          <Failures of={Object.fromEntries(entries(failed.FailedTGAllocs).filter(([name]) => queued(name)))} />
+        </Blocked>
+      )}
+    </>
+  );
   return (
     <>
+      {isRun && (
+        <RunCards job={job} allocs={allocs.data ?? []} explained={health?.AllocID}>
+          {notices}
+        </RunCards>
+      )}
       <Facts
         of={{
           Type: job.Type,
@@ -143,16 +161,8 @@ function Overview({ job, summary, health }) {
           Description: job.UI?.Description,
         }}
       />
-      <JobWaits waits={health?.Waits} />
-      {health?.Description && (health.AllocID || !failed) && <JobDiagnosis health={health} namespace={job.Namespace} />}
-      {failed && (
-        <Card title="Placement failures" kind="diagnosis warn" tools={<a href={to.eval(failed.ID)}>Evaluation</a>}>
-          {job.Type === 'batch' && <QueuePosition job={job} />}
-          <Failures of={Object.fromEntries(entries(failed.FailedTGAllocs).filter(([name]) => queued(name)))} />
-        </Card>
-      )}
+      {!isRun && notices}
       {deployment && (inProgress(deployment) || deployment.Status === 'failed') && <Deployment of={deployment} />}
-      {job.Type.endsWith('batch') && !hasRuns(job) && <RunCard job={job} />}
       <Card title="Task groups">
         {job.TaskGroups.map((group) => (
           <Group job={job} group={group} allocs={byGroup.get(group.Name) ?? []} queued={queued(group.Name)} />

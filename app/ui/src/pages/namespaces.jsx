@@ -7,6 +7,7 @@ import { to } from '../data/route.js';
 import { Card, Facts, Loaded, Pairs } from '../parts/basics.jsx';
 import { collection } from '../parts/collection.jsx';
 import { Field, PairsField, parsePairs } from '../parts/form.jsx';
+import { QuotaCard } from '../parts/quota.jsx';
 import { JobTable } from './jobs.jsx';
 
 function NamespaceJobs({ name }) {
@@ -38,6 +39,7 @@ function Details({ of }) {
           'Disabled network modes': allowed?.DisabledNetworkModes?.join(', '),
         }}
       />
+      {of.Quota && <QuotaCard name={of.Quota} />}
       {can('list-jobs|read-job', of.Name) && <NamespaceJobs name={of.Name} />}
       <Card title="Metadata">
         <Pairs of={of.Meta} />

@@ -2,10 +2,11 @@
 // The job editor with its plan. Only a planned job can be run: an edit requires a new plan, and a concurrent change to
 // the job rejects the submission.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { access, allows } from '../data/access.js';
+import { access, allows, useCan } from '../data/access.js';
 import { json, put, token, v1 } from '../data/api.js';
 import { draftKey, drafts } from '../data/drafts.js';
 import { jobJson, submissionOf } from '../data/jobs.js';
+import { never, useQuery } from '../data/live.js';
 import { entries } from '../data/model.js';
 import { go, to } from '../data/route.js';
 import { useWork } from '../data/signal.js';
@@ -16,21 +17,43 @@ import { Failures } from '../parts/failures.jsx';
 
 const Editor = lazy(() => import('../parts/editor.jsx'));
 
+// The same job as that of `drover job init` and the tutorial.
 const EXAMPLE = `job "example" {
-  group "clock" {
+  group "web" {
     count = 1
 
-    task "tick" {
-      driver = "exec"
+    # drover chooses a free port of the node, and forwards it to port 80 of the container.
+    network {
+      port "http" {
+        to = 80
+      }
+    }
+
+    # An instance is healthy when this check passes.
+    service {
+      name     = "example"
+      provider = "nomad"
+      port     = "http"
+
+      check {
+        type     = "http"
+        path     = "/"
+        interval = "5s"
+        timeout  = "2s"
+      }
+    }
+
+    task "nginx" {
+      driver = "oci" # runs images without a Docker daemon
 
       config {
-        command = "/bin/sh"
-        args    = ["-c", "while date; do sleep 1; done"]
+        image = "nginx:1.28"
+        ports = ["http"]
       }
 
       resources {
-        cpu    = 50
-        memory = 32
+        cpu    = 100 # MHz
+        memory = 128 # MB
       }
     }
   }
@@ -127,6 +150,15 @@ const Plan = ({ job, answer }) => (
 const isOutdated = (opened, { job, answer }) =>
   opened?.ID === job.ID && opened.Namespace === job.Namespace && opened.JobModifyIndex !== answer.JobModifyIndex;
 
+// Returns the namespaces in which the token may plan or run a job, with `default` first.
+function useWritableNamespaces(wanted) {
+  const can = useCan();
+  const names = (useQuery(wanted && '/v1/namespaces', never).data ?? []).map(({ Name }) => Name);
+  const runnable = names.filter((name) => can('submit-job|register-job', name));
+  const offered = runnable.length ? runnable : names.filter((name) => can('plan-job', name));
+  return offered.toSorted((a, b) => (b === 'default') - (a === 'default'));
+}
+
 // A draft includes the job that it was based on, so that changes by others are still detected after it is restored.
 function JobEditor({ source, namespace, onReset }) {
   const [draft] = useState(() => draftKey('job file'));
@@ -139,12 +171,14 @@ function JobEditor({ source, namespace, onReset }) {
     drafts.delete(draft);
     onReset();
   };
+  const writable = useWritableNamespaces(!namespace);
+  const chosen = namespace ?? (writable.includes(file.namespace) ? file.namespace : writable[0]);
   const [result, setResult] = useState();
   const [jump, setJump] = useState();
   const asked = useRef();
   const plan = async () => {
     asked.current = file;
-    const made = await makePlan(file, namespace).catch((error) => ({ error }));
+    const made = await makePlan(file, chosen).catch((error) => ({ error }));
     if (asked.current === file) setResult({ ...made, file });
   };
   const fresh = result?.file === file;
@@ -193,6 +227,16 @@ function JobEditor({ source, namespace, onReset }) {
         />
       </Card>
       <Card title="Plan" tools={tools}>
+        {writable.some((name) => name !== 'default') && (
+          <label class="row">
+            Namespace
+            <select value={chosen} onChange={(event) => setFile({ ...file, namespace: event.target.value })}>
+              {writable.map((name) => (
+                <option key={name}>{name}</option>
+              ))}
+            </select>
+          </label>
+        )}
         {!result && (
           <Empty>
             Plan previews the changes without applying them. <kbd>Ctrl Enter</kbd>

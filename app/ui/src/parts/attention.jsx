@@ -50,7 +50,10 @@ export function Attention() {
   // An old response must not pass for a healthy cluster.
   if (error) return <Problem error={error} what="the cluster's health" />;
   if (!data) return <Loading />;
-  const { Problems: all, Total, Unchecked } = data;
+  const { Problems, Unchecked } = data;
+  // Runs that wait for their turn or have failed are on their own page. The servers' total includes them.
+  const all = Problems.filter((problem) => problem.Severity !== 'info');
+  const Total = all.length < Problems.length ? all.length : data.Total;
   const caveat = Unchecked.length > 0 && <span class="dim">Not checked with your token: {Unchecked.join(', ')}</span>;
   if (!Total)
     return (

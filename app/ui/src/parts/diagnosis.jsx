@@ -16,9 +16,9 @@ const EVENTS_SHOWN = 5;
 const LOG_LINES = 12;
 const LOG_BYTES = 4000;
 
-// Reads the end of stderr or, if that is empty, of stdout.
-async function readTail(id, task, abort) {
-  for (const type of ['stderr', 'stdout']) {
+// Reads the end of the first log in `types` that is not empty.
+async function readTail(id, task, types, abort) {
+  for (const type of types) {
     const path = v1`client/fs/logs/${id}?task=${task}&type=${type}&plain=true&origin=end&offset=${LOG_BYTES}`;
     const text = (await (await request(path, { abort })).text()).replace(ESCAPES, '').trimEnd();
     if (text) return { type, text: text.split('\n').slice(-LOG_LINES).join('\n') };
@@ -26,21 +26,22 @@ async function readTail(id, task, abort) {
   return {};
 }
 
-function LogTail({ alloc, task }) {
+// Reads the log again whenever the allocation or `time` changes.
+export function LogTail({ alloc, task, types = ['stderr', 'stdout'], time }) {
   const [query, setQuery] = useState({});
   const box = useRef();
   useWork(
     (abort) =>
-      readTail(alloc.ID, task, abort).then(
+      readTail(alloc.ID, task, types, abort).then(
         (data) => setQuery({ data }),
         (error) => abort.aborted || setQuery({ error }),
       ),
-    [alloc.ModifyIndex],
+    [alloc.ModifyIndex, time],
   );
   useLayoutEffect(() => {
     box.current?.scrollTo(0, box.current.scrollHeight);
-  }, [query]);
-  const type = query.data?.type ?? 'stderr';
+  }, [query.data?.text]);
+  const type = query.data?.type ?? types[0];
   return (
     <div>
       <header>
@@ -54,7 +55,7 @@ function LogTail({ alloc, task }) {
               {text}
             </pre>
           ) : (
-            <p class="dim">The task has written no output.</p>
+            <p class="dim">The task has written no output{types.length === 1 && ' here'}.</p>
           )
         }
       </Loaded>

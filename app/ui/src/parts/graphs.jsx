@@ -10,7 +10,7 @@ import { pause } from '../data/signal.js';
 import { Card, Facts, Problem } from './basics.jsx';
 import { colourOf, dark } from './theme.js';
 
-const SAMPLES_MAX = 600;
+export const SAMPLES_MAX = 600;
 const SECONDS_MIN = 60;
 
 function options(colour, text, onCursor) {
@@ -35,7 +35,8 @@ function options(colour, text, onCursor) {
   };
 }
 
-function Graph({ title, samples, field, given, text, colour }) {
+// A sample has its Unix time in `at`, and its value in `field`.
+export function Graph({ title, samples, field, given, text, colour }) {
   const box = useRef();
   const plot = useRef();
   const [pointed, setPointed] = useState(null);

@@ -5,7 +5,7 @@ import { duration, moment } from '../data/model.js';
 import { usePolled } from '../data/polling.js';
 import { to } from '../data/route.js';
 import { Long } from './action.jsx';
-import { Facts } from './basics.jsx';
+import { Card, Facts } from './basics.jsx';
 import { Table } from './table.jsx';
 
 const REASONS = {
@@ -70,22 +70,31 @@ export const QueueTable = ({ jobs }) => (
   />
 );
 
-export function QueuePosition({ job }) {
-  const queue = usePolled(v1`queue?namespace=${job.Namespace}&job=${job.ID}`).data;
+const WAITS_FOR_TURN = ['capacity', 'quota', 'array-limit'];
+
+// Shows a batch job's place in the queue. `children` are its placement failures, which matter only if it waits for
+// something other than its turn.
+export function QueueCard({ job, tools, children }) {
+  const { data: queue, error } = usePolled(v1`queue?namespace=${job.Namespace}&job=${job.ID}`);
+  if (!queue && !error) return null;
   const entry = queue?.Jobs[0];
+  const isRoutine = WAITS_FOR_TURN.includes(entry?.Reason);
   return (
-    entry && (
-      <Facts
-        of={{
-          'Queue position': entry.Position > 0 && (
-            <a href="/ui/gpus">
-              {entry.Position} of {queue.Length}
-            </a>
-          ),
-          'Expected start': expectedStart(entry),
-          Reason: entry.Description,
-        }}
-      />
-    )
+    <Card title={isRoutine ? 'In the queue' : 'Placement failures'} kind={isRoutine ? '' : 'diagnosis warn'} tools={tools}>
+      {entry && (
+        <Facts
+          of={{
+            'Queue position': entry.Position > 0 && (
+              <a href="/ui/gpus">
+                {entry.Position} of {queue.Length}
+              </a>
+            ),
+            'Expected start': expectedStart(entry),
+            Reason: entry.Description,
+          }}
+        />
+      )}
+      {!isRoutine && children}
+    </Card>
   );
 }

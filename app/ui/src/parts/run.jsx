@@ -1,11 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// A batch job's outcome, and the status of each of its indexes.
+// A run: its command, time, outcome, indexes, GPU use and output.
+import { useState } from 'preact/hooks';
+import { useCan } from '../data/access.js';
 import { put, v1 } from '../data/api.js';
 import { ofJob, useQuery } from '../data/live.js';
-import { duration, entries, moment } from '../data/model.js';
+import { duration, entries, longDuration, moment } from '../data/model.js';
+import { commandOf, timeLeft } from '../data/summaries.js';
 import { Action } from './action.jsx';
-import { AllocLink, Card, Facts, Status } from './basics.jsx';
+import { AllocLink, Card, Facts, Status, clock, lazy } from './basics.jsx';
+import { LogTail } from './diagnosis.jsx';
 import { Table } from './table.jsx';
+
+const GpuGraph = lazy(() => import('./gpu_graph.jsx'));
 
 const runTime = ({ StartTime, FinishTime }) => (FinishTime ? moment(FinishTime) - moment(StartTime) : -1);
 
@@ -33,42 +39,121 @@ const GPU_COLUMNS = [
   { name: 'Peak memory', by: (row) => row.PeakMemoryMB, cell: (row) => `${row.PeakMemoryMB} MiB` },
 ];
 
-export function RunCard({ job }) {
-  const path = v1`run/${job.ID}?namespace=${job.Namespace}`;
-  const run = useQuery(path, ofJob(job.ID, job.Namespace, 'Job', 'Allocation', 'Evaluation')).data;
-  if (!run) return null;
-  const control = (name, done) => (
-    <Action key={name} need="submit-job" namespace={job.Namespace} run={() => put(path, { Action: name.toLowerCase() })} done={done}>
-      {name}
-    </Action>
-  );
-  const tools = [
-    run.Counts.waiting > 0 && job.Type === 'batch' && control('Hold', 'Held.'),
-    run.Counts.held > 0 && control('Release', 'Released.'),
-    run.Ended && run.Status !== 'succeeded' && control('Retry', 'Retrying.'),
-  ];
+export const countsText = (run) =>
+  entries(run.Counts)
+    .map(([status, count]) => `${count} ${status}`)
+    .join(', ');
+
+export function RunOutcome({ run }) {
+  clock.use();
   const indexes = run.Indexes ?? [];
   const usage = run.Usage ?? {};
+  const left = timeLeft(run, Date.now());
+  const limit = run.TimeLimit > 0 && longDuration(run.TimeLimit / 1e6);
   return (
-    <Card title="Run" tools={tools}>
+    <>
       <Facts
         of={{
           [run.Ended ? 'Outcome' : 'Progress']: <Status of={run.Status} />,
           'Exit code': exitCode(run),
+          'Run time': run.StartTime && longDuration(Math.max(0, (moment(run.FinishTime) || Date.now()) - moment(run.StartTime))),
+          'Time left': left !== null && `${longDuration(left)} of ${limit}`,
+          'Time limit': left === null && limit,
           Number: run.Number,
           Submitter: run.Submitter,
           'Stopped by': run.StoppedBy,
           'Memory kills': usage.MemoryKills || null,
           'Peak memory': usage.CPUTime ? `${usage.PeakMemoryMB} of ${run.MemoryMB} MB` : null,
           'CPU time': usage.CPUTime ? duration(usage.CPUTime / 1e6) : null,
-          Indexes: entries(run.Counts)
-            .map(([status, count]) => `${count} ${status}`)
-            .join(', '),
+          Indexes: countsText(run),
           Reason: run.Description,
         }}
       />
       {(indexes.length > 1 || indexes[0]?.Last > 0) && <Table label="Indexes" columns={COLUMNS} rows={indexes} order="Index" />}
       {usage.GPUs && <Table label="GPU use" columns={GPU_COLUMNS} rows={usage.GPUs} order="GPU" />}
+    </>
+  );
+}
+
+const mainTask = (group) => group.Tasks.find((task) => !task.Lifecycle) ?? group.Tasks[0];
+
+// Shows both logs of one index. `explained` is the allocation whose log the page shows already.
+function RunOutput({ job, run, allocs, explained }) {
+  const [picked, pick] = useState();
+  const now = clock.use();
+  const byId = new Map(allocs.map((alloc) => [alloc.ID, alloc]));
+  const taskOf = (index) => mainTask(job.TaskGroups.find(({ Name }) => Name === index.Group) ?? job.TaskGroups[0]);
+  const stateOf = (index) => byId.get(index.AllocID)?.TaskStates?.[taskOf(index).Name];
+  const started = (run.Indexes ?? []).filter((index) => moment(stateOf(index)?.StartedAt) > 0);
+  const index =
+    started.find(({ AllocID }) => AllocID === picked) ?? started.find(({ Status }) => Status === 'running') ?? started[0];
+  if (!index || (started.length === 1 && index.AllocID === explained)) return null;
+  const task = taskOf(index);
+  const file = task.Init?.Output || task.LogConfig?.Output;
+  const chooser = started.length > 1 && (
+    <select aria-label="Index" value={index.AllocID} onChange={(event) => pick(event.target.value)}>
+      {started.map(({ AllocID, Group, First }) => (
+        <option key={AllocID} value={AllocID}>
+          {job.TaskGroups.length > 1 ? Group : 'Index'} {First}
+        </option>
+      ))}
+    </select>
+  );
+  return (
+    <Card title="Output" tools={chooser}>
+      {file && (
+        <p>
+          Written to <code>{file}</code>
+        </p>
+      )}
+      <div class="evidence">
+        {['stdout', 'stderr'].map((type) => (
+          <LogTail
+            key={`${index.AllocID} ${type}`}
+            alloc={byId.get(index.AllocID)}
+            task={task.Name}
+            types={[type]}
+            time={index.Status === 'running' && now}
+          />
+        ))}
+      </div>
     </Card>
+  );
+}
+
+// `children` are the notices that explain the run's status.
+export function RunCards({ job, allocs, explained, children }) {
+  const path = v1`run/${job.ID}?namespace=${job.Namespace}`;
+  const run = useQuery(path, ofJob(job.ID, job.Namespace, 'Job', 'Allocation', 'Evaluation')).data;
+  const readsLogs = useCan()('read-logs|read-fs', job.Namespace);
+  const control = (name, done) => (
+    <Action key={name} need="submit-job" namespace={job.Namespace} run={() => put(path, { Action: name.toLowerCase() })} done={done}>
+      {name}
+    </Action>
+  );
+  const tools = run && [
+    run.Counts.waiting > 0 && job.Type === 'batch' && control('Hold', 'Held.'),
+    run.Counts.held > 0 && control('Release', 'Released.'),
+    run.Ended && run.Status !== 'succeeded' && control('Retry', 'Retrying.'),
+  ];
+  const task = mainTask(job.TaskGroups[0]);
+  const command = commandOf(task);
+  return (
+    <>
+      {run && (
+        <Card title="Run" tools={tools}>
+          {command && (
+            <pre class="tail command" tabIndex={0} aria-label="Command">
+              {command}
+            </pre>
+          )}
+          <Facts of={{ Image: task.Config?.image, Directory: task.Config?.work_dir }} />
+          <RunOutcome run={run} />
+        </Card>
+      )}
+      {children}
+      {run?.GPUs > 0 && run.Counts.running > 0 && <GpuGraph job={job} />}
+      {run && readsLogs && <RunOutput job={job} run={run} allocs={allocs} explained={explained} />}
+    </>
   );
 }
