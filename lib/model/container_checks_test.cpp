@@ -11,7 +11,6 @@ namespace {
 
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
-using ::testing::IsEmpty;
 
 TaskGroup container_group(std::string_view config, std::string_view network_mode = "host") {
     TaskGroup group;
@@ -59,24 +58,24 @@ TEST(ContainerChecks, AcceptsWhatSomeNodeRuns) {
              R"("ports": ["8080:80"], "network_mode": "host")",
              R"("ports": ["8080:80"], "network_mode": "${meta.mode}")",
          })
-        EXPECT_THAT(container_errors(container_group(config)), IsEmpty()) << config;
-    EXPECT_THAT(container_errors(container_group(R"("ports": ["8080:80"])", "bridge")), IsEmpty());
+        EXPECT_THAT(container_errors(container_group(config)), ElementsAre()) << config;
+    EXPECT_THAT(container_errors(container_group(R"("ports": ["8080:80"])", "bridge")), ElementsAre());
     auto other_driver = container_group(R"("work_dir": "app")");
     other_driver.mutable_tasks(0)->set_driver("podman");
-    EXPECT_THAT(container_errors(other_driver), IsEmpty());
+    EXPECT_THAT(container_errors(other_driver), ElementsAre());
 }
 
 TEST(ContainerChecks, WarnsOfAPortThatNoTaskPublishes) {
     auto group = container_group("");
     EXPECT_THAT(port_warnings(group),
                 ElementsAre(HasSubstr(R"(Add ports = ["http"] to the config of task "t")")));
-    EXPECT_THAT(port_warnings(container_group(R"("ports": ["http"])")), IsEmpty());
-    EXPECT_THAT(port_warnings(container_group(R"("network_mode": "host")")), IsEmpty());
-    EXPECT_THAT(port_warnings(container_group("", "bridge")), IsEmpty());
+    EXPECT_THAT(port_warnings(container_group(R"("ports": ["http"])")), ElementsAre());
+    EXPECT_THAT(port_warnings(container_group(R"("network_mode": "host")")), ElementsAre());
+    EXPECT_THAT(port_warnings(container_group("", "bridge")), ElementsAre());
     group.add_tasks()->set_driver("exec");
     EXPECT_EQ(port_warnings(group).size(), 1U);
     group.mutable_networks(0)->mutable_dynamic_ports(0)->set_to(0);
-    EXPECT_THAT(port_warnings(group), IsEmpty());
+    EXPECT_THAT(port_warnings(group), ElementsAre());
 }
 
 }  // namespace

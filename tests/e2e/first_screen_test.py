@@ -77,6 +77,7 @@ class DevelopmentAgent(unittest.TestCase):
         self.screen("drover job init")
         self.assertEqual((self.folder / "example.nomad.hcl").read_text(), EXAMPLE)
         self.assertIn(f"`{EXAMPLE}`", Path(SOURCE, "app/ui/src/pages/submit.jsx").read_text())
+        self.assertEqual(self.screen("drover job validate example.nomad.hcl"), "Job validation successful")
         address = re.findall(r"example is healthy at (\S+) on laptop$", self.screen("drover job run example.nomad.hcl"))
         self.assertEqual(fetch(address[0]), "hello from nginx\n")
         shown = [self.screen(line) for block in blocks(TUTORIAL, "sh") for line in block.splitlines()]
@@ -116,7 +117,7 @@ class DevelopmentAgent(unittest.TestCase):
     def test_mistakes_in_the_file_are_refused_with_their_line(self) -> None:
         path = self.save_example("ports", 'ports = ["http"]', 'ports = ["8080:80"]')
         for command, code in (("validate", 1), ("plan", 255), ("run", 1)):
-            self.assertRegex(self.screen(f"drover job {command} {path}", code), r"ports:31,.* static = 8080 to = 80")
+            self.assertRegex(self.screen(f"drover job {command} {path}", code), r"ports:32,.* static = 8080 to = 80")
         self.assertIn("no task publishes port",
                       self.screen(f"drover job validate {self.save_example('closed', 'ports = [', 'args = [')}"))
         self.assertIn('device "gpu"', self.screen(f"drover job run {self.save_example('gpu', 'cpu  ', 'gpu')}", 1))
@@ -141,6 +142,7 @@ class DevelopmentAgent(unittest.TestCase):
         self.assertRegex(self.screen("drover logs trial"), r'Using trial-\w+, your latest run named "trial" second$')
         self.assertIn("third", self.screen("drover submit -after trial -- echo third"))
         self.assertRegex(self.screen("drover job status trial"), r"trial-\w+: succeeded")
+        self.assertRegex(self.screen("drover runs trial"), "Command = echo second .*Run Time = ")
         self.assertIn("give the ID of one", self.screen("drover job stop -purge trial", 1))
         self.assertNotIn("trial", self.screen("drover health | grep -v ^info"))
 

@@ -35,7 +35,8 @@ inline constexpr std::string_view kShortExample = R"hcl(job "example" {
 // The tutorial and the web UI show the same job.
 inline constexpr std::string_view kWebExample = R"hcl(job "example" {
   group "web" {
-    count = 1
+    count          = 1
+    shutdown_delay = "1s" # time for requests in flight
 
     # drover chooses a free port of the node, and forwards it to port 80 of the container.
     network {

@@ -191,16 +191,15 @@ void JobStatus::show_head(const model::Job& job, const model::JobListStub& diagn
     const auto say = [&](std::string_view text) { in_.io.line(wrap_text(text, 0, in_.io.width())); };
     const auto running = running_of_desired(health);
     in_.io.line(in_.io.bold(fmt::format("{}: {}{}", job.id(), health_word(diagnosed),
-                                        running == "-" ? "" : fmt::format(", {} running", running))));
+                                        running == "-" ? "" : fmt::format(" ({})", running))));
     if (health.running() > 0)
         if (const auto location = job_location(client_, job.namespace_(), job.id()); !location.empty())
             say("It runs " + location);
     if (!health.last_run_id().empty())
         say(fmt::format("Its last run is {} ({})", health.last_run_id(), health.last_run_status()));
     for (const auto& problem : job_problems(health)) say(problem.description);
-    in_.io.line(health.task().empty()
-                    ? ""
-                    : std::string(trim(log_tail(in_, client_, health.alloc_id(), health.task(), ""))) + "\n");
+    const auto log = health.task().empty() ? "" : log_tail(in_, client_, health.alloc_id(), health.task(), "");
+    in_.io.line(log.empty() ? "" : log.substr(1) + "\n");
 }
 
 // Explains a failed, degraded or stuck job.

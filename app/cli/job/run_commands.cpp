@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "api/client/request_failure.h"
+#include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/namespace_hint.h"
 #include "cli/framework/own_task.h"
@@ -18,6 +19,7 @@
 #include "cli/job/run_ref.h"
 #include "cli/job/wait_reporter.h"
 #include "cli/output/run_text.h"
+#include "model/config_values.h"
 #include "model/runs.h"
 #include "proto/cluster/runs.pb.h"
 
@@ -50,6 +52,28 @@ std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, Ru
 
 namespace {
 
+// Returns the command line of the job's first task, or an empty string.
+std::string run_command_text(api::Client& client, const model::Run& run) {
+    model::Job job;
+    if (run.archived() || !client.get_message(job_path(run.job_id()), job) || job.task_groups().empty() ||
+        job.task_groups(0).tasks().empty())
+        return "";
+    std::vector<std::string> words;
+    for (const char* key : {"command", "args"})
+        for (const auto* word : model::config_values(job.task_groups(0).tasks(0).config(), key))
+            words.push_back(shell_word(replace_all(replace_all(text_of(*word), "$${", "${"), "%%{", "%{")));
+    return join(words, " ");
+}
+
+void add_command_and_times(const Invocation& in, api::Client& client, const model::Run& run, KeyValues& pairs) {
+    if (auto command = run_command_text(client, run); !command.empty()) pairs.emplace_back("Command", command);
+    if (run.start_time() > 0) {
+        const int64_t elapsed = (run.ended() ? run.finish_time() : in.io.clock()) - run.start_time();
+        pairs.emplace_back("Run Time", format_duration(std::max<int64_t>(0, elapsed) / kSecond * kSecond));
+    }
+    if (run.time_limit() > 0) pairs.emplace_back("Time Limit", format_duration(run.time_limit()));
+}
+
 int show_run(Invocation& in, api::Client& client) {
     RunRef ref;
     const auto whole = find_named_run(in, client, ref, false);
@@ -58,6 +82,7 @@ int show_run(Invocation& in, api::Client& client) {
     if (!run) return fail_text(in, run.error());
     if (wants_data(in)) return print_data(in, model::json::encode(*run));
     KeyValues pairs = {{"ID", run->job_id()}, {"Namespace", run->namespace_()}};
+    if (in.io.out_is_terminal) add_command_and_times(in, client, *run, pairs);
     std::ranges::move(run_facts(*run), std::back_inserter(pairs));
     if (!run->name().empty()) pairs.emplace_back("Name", run->name());
     pairs.emplace_back("Submitted", format_time(run->submit_time()));

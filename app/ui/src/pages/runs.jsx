@@ -7,7 +7,7 @@ import { usePolled } from '../data/polling.js';
 import { to, useParam } from '../data/route.js';
 import { Ago, Card, Choice, Head, Loaded, Search, Status } from '../parts/basics.jsx';
 import { QueueTable } from '../parts/queue.jsx';
-import { RunOutcome, countsText } from '../parts/run.jsx';
+import { GpuMeans, RunOutcome, countsText } from '../parts/run.jsx';
 import { Table } from '../parts/table.jsx';
 
 const RUNS_LISTED = 500;
@@ -66,7 +66,7 @@ export function Runs() {
           />
         )}
       </Loaded>
-      {isCut && <p class="dim">These are the latest {RUNS_LISTED}, and unfinished ones. `drover runs -n` lists more.</p>}
+      {isCut && <p class="dim">These are the latest {RUNS_LISTED}, and unfinished ones. <code>drover runs -n</code> lists more.</p>}
     </>
   );
 }
@@ -89,6 +89,7 @@ export function RunRecord({ id, namespace }) {
           </Card>
         )}
       </Loaded>
+      {query.data && <GpuMeans run={query.data} />}
     </>
   );
 }

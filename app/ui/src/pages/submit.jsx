@@ -20,7 +20,8 @@ const Editor = lazy(() => import('../parts/editor.jsx'));
 // The same job as that of `drover job init` and the tutorial.
 const EXAMPLE = `job "example" {
   group "web" {
-    count = 1
+    count          = 1
+    shutdown_delay = "1s" # time for requests in flight
 
     # drover chooses a free port of the node, and forwards it to port 80 of the container.
     network {

@@ -2,11 +2,11 @@
 // A live graph of how much of its GPUs a job uses, starting when the page opens. Loaded on demand, with uPlot.
 import { useEffect, useState } from 'preact/hooks';
 import { v1 } from '../data/api.js';
-import { number, sum } from '../data/model.js';
+import { count, sum } from '../data/model.js';
 import { usePolled } from '../data/polling.js';
 import { Graph, SAMPLES_MAX } from './graphs.jsx';
 
-const gpuText = (value) => `${number(value)} GPUs`;
+const gpuText = (value) => count(value, 'GPU');
 
 export default function GpuGraph({ job }) {
   const [samples, setSamples] = useState([]);
@@ -19,7 +19,9 @@ export default function GpuGraph({ job }) {
     if (!held.length) return;
     // The utilization of a shared GPU is attributed to its holders in proportion to their shares.
     const used = sum(held, ({ gpu, share }) => (gpu.Percent / 100) * (share / gpu.Reserved));
-    setSamples((old) => [...old.slice(1 - SAMPLES_MAX), { at: Date.now() / 1000, used }]);
+    const at = Date.now() / 1000;
+    // One point would draw no line.
+    setSamples((old) => [...(old.length ? old.slice(1 - SAMPLES_MAX) : [{ at: at - 1, used }]), { at, used }]);
   }, [data]);
   if (!samples.length) return null;
   return (

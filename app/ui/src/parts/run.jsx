@@ -44,7 +44,7 @@ export const countsText = (run) =>
     .map(([status, count]) => `${count} ${status}`)
     .join(', ');
 
-export function RunOutcome({ run }) {
+export function RunOutcome({ run, facts }) {
   clock.use();
   const indexes = run.Indexes ?? [];
   const usage = run.Usage ?? {};
@@ -66,14 +66,21 @@ export function RunOutcome({ run }) {
           'Peak memory': usage.CPUTime ? `${usage.PeakMemoryMB} of ${run.MemoryMB} MB` : null,
           'CPU time': usage.CPUTime ? duration(usage.CPUTime / 1e6) : null,
           Indexes: countsText(run),
+          ...facts,
           Reason: run.Description,
         }}
       />
       {(indexes.length > 1 || indexes[0]?.Last > 0) && <Table label="Indexes" columns={COLUMNS} rows={indexes} order="Index" />}
-      {usage.GPUs && <Table label="GPU use" columns={GPU_COLUMNS} rows={usage.GPUs} order="GPU" />}
     </>
   );
 }
+
+export const GpuMeans = ({ run }) =>
+  run.Usage?.GPUs && (
+    <Card title="GPU use since the start" kind="flush">
+      <Table label="GPU use" columns={GPU_COLUMNS} rows={run.Usage.GPUs} order="GPU" />
+    </Card>
+  );
 
 const mainTask = (group) => group.Tasks.find((task) => !task.Lifecycle) ?? group.Tasks[0];
 
@@ -147,13 +154,13 @@ export function RunCards({ job, allocs, explained, children }) {
               {command}
             </pre>
           )}
-          <Facts of={{ Image: task.Config?.image, Directory: task.Config?.work_dir }} />
-          <RunOutcome run={run} />
+          <RunOutcome run={run} facts={{ Image: task.Config?.image, Directory: task.Config?.work_dir }} />
         </Card>
       )}
       {children}
       {run?.GPUs > 0 && run.Counts.running > 0 && <GpuGraph job={job} />}
       {run && readsLogs && <RunOutput job={job} run={run} allocs={allocs} explained={explained} />}
+      {run && <GpuMeans run={run} />}
     </>
   );
 }
