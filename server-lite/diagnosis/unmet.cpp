@@ -110,6 +110,10 @@ void note_volumes(const State& state, const Job& job, std::vector<std::string>& 
             if (volume.type() == "host" && !is_matched_late(state, job, volume))
                 missing.insert(volume.source());
     look_for(state, &model::Node::host_volumes, missing, known);
+    if (missing.empty()) return;
+    state.volumes.each([&](std::string_view, const auto& volume) {
+        if (volume->namespace_() == job.namespace_()) known.insert(volume->name());
+    });
     for (const auto& group : job.task_groups())
         for (const auto& [name, volume] : group.volumes())
             if (volume.type() == "host" && missing.contains(volume.source()))

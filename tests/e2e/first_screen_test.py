@@ -93,6 +93,8 @@ class DevelopmentAgent(unittest.TestCase):
             (self.folder / name).write_text(text)
         create, run, last_line = (line.removeprefix("$ ") for line in blocks(COMPOSE, "console")[0].splitlines())
         self.screen(create)
+        self.assertIn("available: shop-data",
+                      self.screen("sed s/shop-data/typo/ shop.nomad.hcl | drover job validate -"))
         for visits in "12":
             self.assertRegex(self.screen(run), f"{last_line}$")
             self.assertEqual(fetch("127.0.0.1:8080/cgi-bin/visits").strip(), visits)

@@ -58,6 +58,36 @@ constexpr NextStep kNextSteps[] = {
     {ErrorOrigin::Agent, "invalid eval ID", "To list the evaluations, run `drover eval list`."},
     {ErrorOrigin::Local, "matched no deployments$", "To list the deployments, run `drover deployment list`."},
     {ErrorOrigin::Agent, "invalid deployment ID", "To list the deployments, run `drover deployment list`."},
+    {ErrorOrigin::Local, "^Cannot read the job file .*No such file",
+     "Give the path of a job file, such as example.nomad.hcl, which `drover job init` writes."},
+    {ErrorOrigin::Local, "Missing newline after argument",
+     R"(Text needs quotes, as in image = "nginx:1.28".)"},
+    {ErrorOrigin::Local, "a map is required",
+     R"(Write a block of names and values, as in env { NAME = "value" }.)"},
+    {ErrorOrigin::Local, R"((?s)must be a whole number.*\bcpu\s*=)",
+     "cpu is in MHz, such as 500. For whole cores, write cores = N."},
+    {ErrorOrigin::Any, R"(command "bash": not found)", "The task has no bash. Try sh."},
+};
+
+// Advice for the causes of a job's health. Most quote a runtime, a registry or the task itself.
+constexpr std::pair<const char*, const char*> kJobProblemSteps[] = {
+    {"is failing: .*connection refused",
+     "Nothing answers at the port yet. In a container, the port's `to` must be where the program listens, "
+     "and it must "
+     "listen on 0.0.0.0."},
+    {"is failing: .*404", "Set the check's `path` to a page that the program serves."},
+    {"image not found", "If you built the image, push it to a registry, or run `drover image import`."},
+    {"executable file not found",
+     "`command` is only the program's name or path. Its arguments belong in `args`."},
+    {"is expected to keep running",
+     R"(Run the program in the foreground or, if it should end, set type = "batch".)"},
+    {"failed to read template",
+     R"(`source` is a path on the node. To send a file of yours, write data = file("PATH") instead.)"},
+    {"reserved port collision",
+     "A node has each static port once. Omit `static` to get a free port, or lower `count`."},
+    {"volumes.enabled",
+     "Mount a host volume instead (`drover help volume create`), or set volumes.enabled in the nodes' plugin "
+     "block."},
 };
 
 std::string_view connection_advice(const api::NoResponse& request, std::string_view profile_address) {
@@ -180,6 +210,12 @@ std::string without_error_counts(std::string text) {
 }
 
 }  // namespace
+
+std::string_view job_problem_advice(const std::string& description) {
+    for (const auto& [pattern, advice] : kJobProblemSteps)
+        if (RE2::PartialMatch(description, pattern)) return advice;
+    return "";
+}
 
 std::string without_status(const Error& error) {
     std::string text =

@@ -16,4 +16,7 @@ std::string without_status(const Error& error);
 std::string error_for_terminal(std::string_view text, const Error* cause = nullptr,
                                std::string_view profile_address = "");
 
+// Returns the usual remedy for a cause in a job's health, or an empty string.
+std::string_view job_problem_advice(const std::string& description);
+
 }  // namespace drover::cli

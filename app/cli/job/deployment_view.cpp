@@ -151,7 +151,9 @@ class LiveDeployment : public DeploymentView {
         block += problems_;
         if (waits_for_promotion(deployment)) block += "\n" + promotion_note(in_, deployment, "");
         if (active)
-            block += "\nCtrl-C stops watching, and leaves the job in place.";
+            block += problems_.empty()
+                         ? "\nCtrl-C stops watching, and leaves the job in place."
+                         : "\nCtrl-C stops watching. You can then correct the job, and run it again.";
         else
             block += "\nFor details: " + job_command(in_, "status", deployment.namespace_(), id);
         if (std::exchange(shown_, block) != block) printer_.print(block);
@@ -203,9 +205,7 @@ class LiveDeployment : public DeploymentView {
         // The log is read once for each problem, because its node may be slow.
         if (const auto key = first.alloc_id + first.description; std::exchange(log_key_, key) != key)
             log_ = task.empty() ? "" : log_tail(in_, client_, first.alloc_id, task, "");
-        std::string text;
-        for (const auto& problem : problems) text += "\n" + wrapped(problem.description, 0);
-        return text + log_;
+        return problems_with_advice(problems, in_.io.width()) + log_;
     }
 
     Invocation& in_;
@@ -249,7 +249,8 @@ void summarize_job(Invocation& in, api::Client& client, const std::string& ns, c
     else
         say(fmt::format("{} is {}, with {} of {} running", job_id, health_word(*job), health.running(),
                         health.desired()));
-    for (const auto& problem : job_problems(health)) say(problem.description);
+    if (const auto text = problems_with_advice(job_problems(health), in.io.width()); !text.empty())
+        in.io.line(text.substr(1));
     if (!health.task().empty())
         if (const auto log = log_tail(in, client, health.alloc_id(), health.task(), ""); !log.empty())
             in.io.line(log.substr(1));

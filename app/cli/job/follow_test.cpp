@@ -164,6 +164,12 @@ TEST_F(DeploymentMonitorTest, ATerminalShowsTheCauseAndEndsWithTheAddress) {
     EXPECT_EQ(text.find("valuation"), std::string::npos);
 }
 
+TEST_F(DeploymentMonitorTest, ACommonMistakeGetsItsRemedy) {
+    diagnose("The check of service \"web\" is failing: dial tcp 10.0.0.5:24306: connection refused",
+             node_.alloc);
+    shows(run_on_terminal(1), "refused\nNothing answers at the port yet.");
+}
+
 TEST_F(DeploymentMonitorTest, OnlyATerminalListsJobsWithTheirHealth) {
     diagnose("no such image", "");
     shows(on_terminal({"job", "status"}, 0), "web  service  degraded  0/2      <none>\n    no such image\n");

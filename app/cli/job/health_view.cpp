@@ -5,6 +5,7 @@
 
 #include "base/host_port.h"
 #include "base/strings.h"
+#include "cli/framework/error_text.h"
 #include "cli/job/task_failure.h"
 #include "model/status.h"
 
@@ -53,6 +54,18 @@ std::vector<JobProblem> job_problems(const model::JobHealth& health) {
     for (const auto& wait : health.waits())
         problems.push_back({wait.kind(), wait.description(), wait.alloc_id(), ""});
     return problems;
+}
+
+std::string problems_with_advice(const std::vector<JobProblem>& problems, size_t width) {
+    if (problems.empty()) return "";
+    const auto advice = job_problem_advice(problems.front().description);
+    std::string text;
+    for (const auto& problem : problems) {
+        // That wait suggests an immediate retry, which would only repeat a mistake in the job.
+        if (advice.empty() || problem.kind != "reschedule-waiting") text += "\n" + problem.description;
+    }
+    if (!advice.empty()) text += fmt::format("\n{}", advice);
+    return wrap_text(text, 0, width);
 }
 
 std::string health_word(const model::JobListStub& job) {

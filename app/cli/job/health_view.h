@@ -21,6 +21,9 @@ struct JobProblem {
 // Returns the cause of the health status, if it has one, and then the waits.
 std::vector<JobProblem> job_problems(const model::JobHealth& health);
 
+// Returns the problems for a terminal, with the usual remedy for the first. Each line begins with a newline.
+std::string problems_with_advice(const std::vector<JobProblem>& problems, size_t width);
+
 // Returns the health status or, for a run that has ended, its outcome.
 std::string health_word(const model::JobListStub& job);
 // Returns "1/2", or "-" if nothing should run.

@@ -197,8 +197,10 @@ void JobStatus::show_head(const model::Job& job, const model::JobListStub& diagn
             say("It runs " + location);
     if (!health.last_run_id().empty())
         say(fmt::format("Its last run is {} ({})", health.last_run_id(), health.last_run_status()));
-    for (const auto& problem : job_problems(health)) say(problem.description);
-    const auto log = health.task().empty() ? "" : log_tail(in_, client_, health.alloc_id(), health.task(), "");
+    if (const auto text = problems_with_advice(job_problems(health), in_.io.width()); !text.empty())
+        in_.io.line(text.substr(1));
+    const auto log =
+        health.task().empty() ? "" : log_tail(in_, client_, health.alloc_id(), health.task(), "");
     in_.io.line(log.empty() ? "" : log.substr(1) + "\n");
 }
 

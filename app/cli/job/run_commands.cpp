@@ -65,8 +65,10 @@ std::string run_command_text(api::Client& client, const model::Run& run) {
     return join(words, " ");
 }
 
-void add_command_and_times(const Invocation& in, api::Client& client, const model::Run& run, KeyValues& pairs) {
-    if (auto command = run_command_text(client, run); !command.empty()) pairs.emplace_back("Command", command);
+void add_command_and_times(const Invocation& in, api::Client& client, const model::Run& run,
+                           KeyValues& pairs) {
+    if (auto command = run_command_text(client, run); !command.empty())
+        pairs.emplace_back("Command", command);
     if (run.start_time() > 0) {
         const int64_t elapsed = (run.ended() ? run.finish_time() : in.io.clock()) - run.start_time();
         pairs.emplace_back("Run Time", format_duration(std::max<int64_t>(0, elapsed) / kSecond * kSecond));

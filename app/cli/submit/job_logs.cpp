@@ -115,7 +115,7 @@ std::vector<Command> job_logs_commands() {
                    {"n", kInt, "Begin with this many lines from the end of each log."},
                    {"tail", kBool, "The same as -n 10."},
                    {"task", kText, "Show only this task's output."}},
-         .args = one_argument("<job>"),
+         .args = {1, 1, "This command takes one argument: <job>. A number of lines needs -n, as in -n 20"},
          .run = job_logs}};
 }
 

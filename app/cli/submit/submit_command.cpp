@@ -128,6 +128,9 @@ int submit_run(Invocation& in) {
     const auto script_note = inspect_script(spec->command);
     if (!script_note) return refuse(script_note.error());
     if (!script_note->empty()) print_run_note(in.io, *script_note);
+    if (in.io.err_is_terminal && in.args.size() == 1 && in.args[0].contains(' ') && !spec->script)
+        print_run_note(in.io, "The command is one word with spaces. For a shell line, write: -- sh -c " +
+                                  shell_word(in.args[0]));
     apply_defaults(in, *ns, *spec);
     if (const auto resolved = resolve_dependencies(in, client, *spec); !resolved)
         return refuse(resolved.error());

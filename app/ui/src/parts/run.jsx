@@ -93,7 +93,10 @@ function RunOutput({ job, run, allocs, explained }) {
   const stateOf = (index) => byId.get(index.AllocID)?.TaskStates?.[taskOf(index).Name];
   const started = (run.Indexes ?? []).filter((index) => moment(stateOf(index)?.StartedAt) > 0);
   const index =
-    started.find(({ AllocID }) => AllocID === picked) ?? started.find(({ Status }) => Status === 'running') ?? started[0];
+    started.find(({ AllocID }) => AllocID === picked) ??
+    started.find(({ Status }) => Status === 'running') ??
+    started.find(({ Status }) => Status === 'failed') ??
+    started[0];
   if (!index || (started.length === 1 && index.AllocID === explained)) return null;
   const task = taskOf(index);
   const file = task.Init?.Output || task.LogConfig?.Output;
