@@ -301,7 +301,12 @@ TEST_F(JobHealthTest, APersonsFailedRunIsNotTheOperators) {
     auto job = without_rescheduling(testing::job("nightly", "batch", 1));
     ASSERT_TRUE(client_.report(submit(job), "failed"));
     EXPECT_EQ(problems().problems(0).severity(), "critical");
-    job.mutable_task_groups(0)->mutable_tasks(0)->mutable_init();
+    (*client_.node.mutable_drivers())["raw_exec"] = client_.node.drivers().at("mock");
+    ASSERT_TRUE(client_.register_node());
+    auto& task = *job.mutable_task_groups(0)->mutable_tasks(0);
+    task.set_driver("raw_exec");
+    task.mutable_init();
+    (*task.mutable_config()->mutable_fields())["command"].set_string_value("false");
     ASSERT_TRUE(client_.report(submit(job, 1), "failed"));
     EXPECT_EQ(problems().problems(0).kind(), "job-failed");
     EXPECT_EQ(problems().problems(0).severity(), "info");

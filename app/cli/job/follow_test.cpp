@@ -85,6 +85,7 @@ class DeploymentMonitorTest : public testing::FakeAgent {
         health.set_description(description);
         health.set_alloc_id(alloc_id);
         answer<cluster::ListRequest>("Job.ListWithHealth", jobs);
+        job.clear_health();
         answer<cluster::ListRequest>("Job.List", jobs);
     }
     std::string piped_monitor() {
