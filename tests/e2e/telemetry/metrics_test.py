@@ -282,7 +282,16 @@ scrape_configs:
                       {"expr": "ALERTS", "eval_time": "20m", "exp_samples": []},
                       {"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "40m",
                        "exp_samples": [{"labels": f'{{alertname="Drover{name}"}}', "value": 1}]}]}
-                 for name, (series, well, ill) in faults.items()]
+                 for name, (series, well, ill) in faults.items() if name != "JobWaits"]
+        # A queued job raises an alert only if it is more than informational.
+        for severity, samples in ("warning", [{"labels": "{}", "value": 1}]), ("info", []):
+            waiting = f'{faults["JobWaits"][0]}{{exported_job="a"}}'
+            problem = f'nomad_nomad_problems{{subject="a",severity="{severity}"}}'
+            tests.append({"interval": "1m",
+                          "input_series": [{"series": one, "values": "1x20"} for one in (waiting, problem)],
+                          "promql_expr_test": [
+                              {"expr": f'count(ALERTS{{alertname="Drover{name}",alertstate="firing"}})',
+                               "eval_time": "20m", "exp_samples": samples} for name in ("JobWaits", "Problem")]})
         path = self.agent.job_file(json.dumps({"rule_files": [RULES], "tests": tests}), "alerts.yml")
         done = subprocess.run(["promtool", "test", "rules", path], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
