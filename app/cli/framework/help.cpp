@@ -52,6 +52,7 @@ std::string alphabetical_help() {
 
 std::string flags_help(const std::vector<Flag>& flags, size_t width) {
     std::vector<const Flag*> sorted;
+    sorted.reserve(flags.size());
     for (const auto& flag : flags) sorted.push_back(&flag);
     std::sort(sorted.begin(), sorted.end(), [](const Flag* a, const Flag* b) { return a->name < b->name; });
     std::string out;
