@@ -96,6 +96,7 @@ drover_room(NAME cli PCH FULL
     output/hardware_text.cpp
     output/run_text.cpp
     output/show.cpp
+    output/terminal_table.cpp
     plugin/plugin_check.cpp
     plugin/plugin_check_config.cpp
     plugin/plugin_new.cpp

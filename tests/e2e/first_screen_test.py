@@ -98,7 +98,7 @@ class DevelopmentAgent(unittest.TestCase):
         for visits in "12":
             self.assertRegex(self.screen(run), f"{last_line}$")
             self.assertEqual(fetch("127.0.0.1:8080/cgi-bin/visits").strip(), visits)
-            self.screen("drover job stop shop")
+            self.assertIn("shop is stopped.", self.screen("drover job stop shop"))
 
     def test_a_broken_service_shows_its_cause_at_once(self) -> None:
         for name, old, new, cause in (

@@ -41,7 +41,7 @@ Result<std::vector<model::Run>> list_distinct_runs(api::Client& client, api::Que
 
 std::string candidates_table(const Invocation& in, const api::Client& client, std::vector<model::Run> runs) {
     if (runs.size() > kCandidatesShownMax) runs.resize(kCandidatesShownMax);
-    return runs_table(runs, client.options().namespace_name == "*", in.io.clock());
+    return runs_table(runs, client.options().namespace_name == "*", in.io.clock(), std::nullopt);
 }
 
 // Returns the caller's runs of this name, newest first.

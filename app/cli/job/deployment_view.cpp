@@ -85,26 +85,35 @@ class DeploymentLog : public DeploymentView {
         }
         if (std::exchange(shown_, block) != block)
             printer_.print(fmt::format("{}\n{}", format_time(in_.io.clock()), block));
-        if (allocs)
+        if (allocs && deployment.status() != model::kDeploymentSuccessful) {
+            report_first_failure(*allocs);
             for (const auto& problem : deployment_problems(client_, deployment, *allocs))
                 report(problem, *allocs);
+        }
         if (waits_for_promotion(deployment) && !std::exchange(promotion_asked_, true))
             printer_.note(promotion_note(in_, deployment, prefix_));
         return {};
     }
 
  private:
+    void report_first_failure(const AllocStubs& allocs) {
+        if (failure_shown_) return;
+        const auto text = failure_report(in_, client_, allocs, prefix_);
+        failure_shown_ = !text.empty();
+        if (failure_shown_) printer_.note(text);
+    }
+
     void report(const JobProblem& problem, const AllocStubs& allocs) {
         if (problem.kind == kUpdateWaiting) {
             if (std::exchange(update_wait_, problem.description) != problem.description)
                 printer_.note(prefix_ + problem.description);
             return;
         }
-        // The evaluation has reported what could not be placed. One report covers all failed tasks.
-        const auto* alloc = find_alloc_stub(allocs, problem.alloc_id);
-        if (alloc &&
-            reported_.insert(task_failure(*alloc).task.empty() ? problem.kind : "task-failed").second)
-            printer_.note(problem_report(in_, client_, problem, *alloc, prefix_));
+        // The evaluation has reported what could not be placed.
+        if (!find_alloc_stub(allocs, problem.alloc_id) || !reported_kinds_.insert(problem.kind).second)
+            return;
+        printer_.note(fmt::format("{}{}: Allocation {}: {}", prefix_, format_time(in_.io.clock()),
+                                  quoted(limit_id(problem.alloc_id, id_length(in_))), problem.description));
     }
 
     Invocation& in_;
@@ -112,8 +121,8 @@ class DeploymentLog : public DeploymentView {
     const std::string prefix_;
     BlockPrinter printer_;
     std::string shown_, update_wait_;
-    std::set<std::string> reported_;
-    bool promotion_asked_ = false;
+    std::set<std::string> reported_kinds_;
+    bool failure_shown_ = false, promotion_asked_ = false;
 };
 
 // Says what an allocation that is not healthy yet is doing.

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/job/outage.h"
+#include "cli/output/terminal_table.h"
 #include "cli/testing/fake_agent.h"
 #include "model/status.h"
 
@@ -65,7 +66,8 @@ class DeploymentMonitorTest : public testing::FakeAgent {
             alloc.set_desired_status("run");
             auto& state = (*alloc.mutable_task_states())["server"];
             state.set_state("pending");
-            *state.add_events() = event("Terminated", "Exit Code: 3", 19);
+            // The second allocation fails first.
+            *state.add_events() = event("Terminated", "Exit Code: 3", 21 - allocs_.allocs_size());
             *state.add_events() = event("Restarting", "Task restarting in 15s", 20);
             (*alloc.mutable_task_states())["setup"].add_events()->set_type("Terminated");  // a normal exit
         }
@@ -125,12 +127,43 @@ TEST_F(DeploymentMonitorTest, APipeGetsTheDiagnosedFailureOnceWithTheEndOfItsLog
     shows(text,
           "\n1970-01-01T00:00:19Z: Task \"server\" of allocation \"9709b689\" failed: Terminated: Exit Code: "
           "3\n"
-          "Task \"server\" exited with code 3\n"
           "Last lines of its log (drover alloc logs -stderr 9709b689 server):\n"
           "  line 4\n");
     shows(text, "  line 12\n  port 80 is taken\\u001b[2J\n");
+    shows(text, "Allocation \"9709b689\": Task \"server\" exited with code 3\n");
     EXPECT_EQ(text.find("Exit Code"), text.rfind("Exit Code"));
     shows(text, "= failed\n");  // monitoring continued until the deployment ended
+}
+
+TEST_F(DeploymentMonitorTest, APipeGetsTheFailureFromServersWithoutHealth) {
+    shows(piped_monitor(), "Task \"server\" of allocation \"9709b689\" failed: Terminated: Exit Code: 3\n");
+}
+
+TEST_F(DeploymentMonitorTest, APipeGetsAnUnhealthyAllocationWithItsFailingCheck) {
+    allocs_.Clear();
+    auto& alloc = *allocs_.add_allocs();
+    alloc.set_id(node_.alloc);
+    for (const char* task : {"proxy", "server"}) {
+        auto& state = (*alloc.mutable_task_states())[task];
+        state.set_state("running");
+        *state.add_events() = event("Template", "Missing: nomad.var(nomad/jobs/web)", 10);
+        *state.add_events() = event("Alloc Unhealthy", "0 of 1 service checks pass", 20);
+    }
+    answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs_);
+    auto& check = (*node_.checks.mutable_by_id())["1"];
+    check.set_check("alive");
+    check.set_service("web");
+    check.set_status("failure");
+    check.set_output("GET http://127.0.0.1:80/: 503\n");
+    shows(piped_monitor(),
+          "\n1970-01-01T00:00:20Z: Allocation \"9709b689\" is unhealthy: 0 of 1 service checks pass\n"
+          "Check \"alive\" of service \"web\" is failing: GET http://127.0.0.1:80/: 503\n");
+
+    // A task that never started is reported in preference to running tasks.
+    (*alloc.mutable_task_states())["server"].set_state("pending");
+    answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs_);
+    shows(piped_monitor(),
+          "Task \"server\" is not running. Its last event: Template: Missing: nomad.var(nomad/jobs/web)\n");
 }
 
 TEST_F(DeploymentMonitorTest, AFailingCheckIsShownBeforeTheDeadline) {
@@ -176,6 +209,16 @@ TEST_F(DeploymentMonitorTest, OnlyATerminalListsJobsWithTheirHealth) {
     shows(on_terminal({"job", "status"}, 0), "web  service  degraded  0/2      <none>\n    no such image\n");
     shows(output({"job", "status"}),
           "Priority  Status   Submit Date\nweb  service  0         running  N/A\n");
+}
+
+TEST(TerminalTable, OmitsOnlyTheColumnsThatDoNotFit) {
+    const std::vector<Row> rows = {{"ID", "Type", "Priority", "Reason"}, {"a", "batch", "50", "quota"}};
+    const auto at = [&](size_t width) { return terminal_table(rows, width, {"Absent", "Priority", "Type"}); };
+    EXPECT_EQ(at(27), table(rows));
+    EXPECT_EQ(at(26), "ID  Type   Reason\na   batch  quota");
+    EXPECT_EQ(at(5), "ID  Reason\na   quota");
+    EXPECT_EQ(terminal_table(rows, 16, {"Priority", "Type"}, {"the team has no GPU left"}),
+              "ID  Reason\na   quota\n    the team has\n    no GPU left");
 }
 
 TEST_F(FollowTest, ManyAllocationsAreCountedInOneLine) {

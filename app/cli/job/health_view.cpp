@@ -6,7 +6,7 @@
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "cli/framework/error_text.h"
-#include "cli/job/task_failure.h"
+#include "cli/output/terminal_table.h"
 #include "model/status.h"
 
 namespace drover::cli {
@@ -87,16 +87,15 @@ std::string job_health_table(const Streams& io, const std::vector<model::JobList
                              bool with_namespace) {
     std::vector<Row> rows = {{"ID", "Type", "Health", "Running", "Submitted"}};
     if (with_namespace) rows[0].insert(rows[0].begin() + 1, "Namespace");
+    std::vector<std::string> causes;
     for (const auto& job : jobs) {
+        const auto problems = job_problems(job.health());
+        causes.push_back(problems.empty() ? "" : problems.front().description);
         rows.push_back({job.id(), job_type_cell(job), health_word(job), running_of_desired(job.health()),
                         relative_time(job.submit_time(), io.clock())});
         if (with_namespace) rows.back().insert(rows.back().begin() + 1, job.namespace_());
     }
-    auto lines = split(table(rows), '\n');
-    for (size_t i = 0; i < jobs.size(); ++i)
-        if (const auto problems = job_problems(jobs[i].health()); !problems.empty())
-            lines[i + 1] += "\n" + wrap_text(problems.front().description, 4, io.width());
-    return join(lines, "\n");
+    return terminal_table(std::move(rows), io.width(), {"Submitted", "Type"}, causes);
 }
 
 std::string job_location(api::Client& client, const std::string& ns, const std::string& job_id) {
@@ -117,20 +116,6 @@ std::string job_location(api::Client& client, const std::string& ns, const std::
     if (allocs->size() > places.size())
         places.push_back(fmt::format("and {} more", allocs->size() - places.size()));
     return join(places, ", ");
-}
-
-std::string problem_report(Invocation& in, const api::Client& client, const JobProblem& problem,
-                           const model::AllocationListStub& alloc, std::string_view prefix) {
-    const auto failure = task_failure(alloc);
-    const auto id = quoted(limit_id(alloc.id(), id_length(in)));
-    auto text =
-        fmt::format("{}{}: Allocation {}: {}", prefix, format_time(in.io.clock()), id, problem.description);
-    if (!failure.task.empty())
-        text = fmt::format("{0}{1}: Task {2} of allocation {3} failed: {4}\n{0}{5}", prefix,
-                           format_time(failure.time), quoted(failure.task), id, failure.event,
-                           problem.description);
-    const auto& task = failure.task.empty() ? problem.task : failure.task;
-    return task.empty() ? text : text + log_tail(in, client, alloc.id(), task, prefix);
 }
 
 }  // namespace drover::cli

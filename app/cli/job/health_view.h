@@ -35,8 +35,4 @@ std::string job_health_table(const Streams& io, const std::vector<model::JobList
 // Returns a phrase such as "at 10.0.0.5:8080 on node1" for the job's running allocations, or an empty string.
 std::string job_location(api::Client& client, const std::string& ns, const std::string& job_id);
 
-// Describes a problem's failed task for a log, with `prefix` at the start of each line.
-std::string problem_report(Invocation& in, const api::Client& client, const JobProblem& problem,
-                           const model::AllocationListStub& alloc, std::string_view prefix);
-
 }  // namespace drover::cli

@@ -5,7 +5,6 @@
 
 #include "base/strings.h"
 #include "cli/framework/follow.h"
-#include "cli/job/health_view.h"
 #include "cli/job/run_ref.h"
 #include "cli/job/task_failure.h"
 #include "model/runs.h"
@@ -91,21 +90,6 @@ Progress progress_of(const model::Job& job, const std::vector<model::AllocationL
     return out;
 }
 
-bool has_failed_task(const model::AllocationListStub& alloc) {
-    return !task_failure(alloc).task.empty();
-}
-
-std::string failure_report(Invocation& in, api::Client& client, const model::Job& job,
-                           const std::vector<model::AllocationListStub>& allocs) {
-    const auto diagnosed = read_job_health(client, job.namespace_(), job.id());
-    if (!diagnosed) return "";
-    for (const auto& problem : job_problems(diagnosed->health()))
-        if (const auto alloc = std::ranges::find(allocs, problem.alloc_id, &model::AllocationListStub::id);
-            alloc != allocs.end())
-            return problem_report(in, client, problem, *alloc, "    ");
-    return "";
-}
-
 }  // namespace
 
 std::string cannot_wait_for(const model::Job& job) {
@@ -147,8 +131,8 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
             return fail(in, "Error reading the outcome of job {}: {}", quoted(id), run.error());
         const bool ended = dead && (!run || run->ended());
         const auto progress = run ? progress_of(*run) : progress_of(job, *allocs);
-        if (!failure_shown && std::ranges::any_of(*allocs, has_failed_task)) {
-            const auto report = failure_report(in, client, job, *allocs);
+        if (!failure_shown) {
+            const auto report = failure_report(in, client, *allocs, "    ");
             failure_shown = !report.empty();
             if (failure_shown) printer.note(report);
         }

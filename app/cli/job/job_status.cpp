@@ -185,6 +185,23 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
         in_.io.line("It will never run. To retry, run `drover job retry` on that job, and then on this one.");
 }
 
+// Describes the failure of the previous version, if it was set to roll back. The job looks healthy
+// afterwards.
+std::string rollback_note(api::Client& client, const model::Job& job, int64_t now) {
+    if (job.version() == 0 || job.type() != model::kJobTypeService) return "";
+    const auto deployments = get_list<model::Deployment>(client, job_path(job.id(), "/deployments"),
+                                                         {{"namespace", job.namespace_()}});
+    if (!deployments) return "";
+    const auto reverts = [](const auto& group) { return group.second.auto_revert(); };
+    for (const auto& deployment : *deployments)
+        if (deployment.job_version() + 1 == job.version() &&
+            deployment.status() == model::kDeploymentFailed &&
+            std::ranges::any_of(deployment.task_groups(), reverts))
+            return fmt::format("Version {} failed {}: {}", deployment.job_version(),
+                               relative_time(deployment.modify_time(), now), deployment.status_description());
+    return "";
+}
+
 // Begins the page on a terminal: whether the job works, why not, and where it answers.
 void JobStatus::show_head(const model::Job& job, const model::JobListStub& diagnosed) {
     const auto& health = diagnosed.health();
@@ -195,6 +212,7 @@ void JobStatus::show_head(const model::Job& job, const model::JobListStub& diagn
     if (health.running() > 0)
         if (const auto location = job_location(client_, job.namespace_(), job.id()); !location.empty())
             say("It runs " + location);
+    if (const auto note = rollback_note(client_, job, in_.io.clock()); !note.empty()) say(note);
     if (!health.last_run_id().empty())
         say(fmt::format("Its last run is {} ({})", health.last_run_id(), health.last_run_status()));
     if (const auto text = problems_with_advice(job_problems(health), in_.io.width()); !text.empty())

@@ -23,9 +23,9 @@ constexpr int kExitNotPlaced = 2;
 constexpr size_t kAllocsNamedMax = 10;
 constexpr std::string_view kPollWait = "1000ms";
 
-// The commands that start a job show its health on a terminal, in place of its evaluations.
+// The commands that start or stop a job show its health on a terminal, in place of its evaluations.
 bool shows_live_view(const Invocation& in) {
-    constexpr std::string_view kCommands[] = {"job revert", "job run", "job scale", "job start"};
+    constexpr std::string_view kCommands[] = {"job revert", "job run", "job scale", "job start", "job stop"};
     return in.io.columns && std::ranges::contains(kCommands, in.command().name) && !in.on("verbose");
 }
 
@@ -273,8 +273,11 @@ int EvalMonitor::run(std::string eval_id) {
                                  format_duration(eval.wait())));
         eval_id = eval.next_eval();
     }
-    if (eval.triggered_by() == model::kTriggerJobDeregister)
+    if (eval.triggered_by() == model::kTriggerJobDeregister) {
+        if (live_)
+            in_.io.line(fmt::format("{} is stopped. Any running tasks are shutting down.", eval.job_id()));
         return seen_.not_placed ? kExitNotPlaced : kExitOk;
+    }
     if (seen_.deployment.empty()) return finish_without_deployment(eval);
     if (const auto ended = ended_deployment(eval)) {
         // Repeating a failed `job run`, as CI does, must not report success.

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "cli/framework/namespace_hint.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/output/terminal_table.h"
 #include "model/status.h"
 #include "proto/cluster/queue.pb.h"
 
@@ -23,23 +24,30 @@ std::string expected_start_text(const model::QueuedJob& job, int64_t now_ns) {
     return job.expected_start() < now_ns + kSecond ? "now" : relative_time(job.expected_start(), now_ns);
 }
 
-std::string queued_jobs_table(const cluster::QueueStatus& queue, int64_t now_ns) {
+std::string queued_jobs_table(const cluster::QueueStatus& queue, const Streams& io) {
+    const int64_t now_ns = io.clock();
+    std::vector<std::string> explanations;
     std::vector<Row> rows = {{"Place", "Job ID", "Namespace", "Priority", "Allocs", "Waiting", "Reserved",
                               "Expected Start", "Reason", "GPUs", "Limit", "Submitter", "Type"}};
     for (const auto& job : queue.jobs()) {
         const int64_t waited = std::max<int64_t>(0, now_ns - job.waiting_since());
+        const bool is_routine = job.reason() == "capacity";
+        explanations.push_back(is_routine ? "" : job.description());
         rows.push_back(
             {job.position() > 0 ? std::to_string(job.position()) : "-", job.job_id(), job.namespace_(),
              std::to_string(job.priority()), std::to_string(job.allocations()),
              format_duration(waited / kSecond * kSecond) + (job.aged() ? " (aged)" : ""),
              job.reserved_nodes() > 0 ? reserved_nodes_text(job) : "-", expected_start_text(job, now_ns),
-             job.reason() == "capacity" ? job.reason() : job.reason() + ": " + job.description(),
+             is_routine || io.columns ? job.reason() : job.reason() + ": " + job.description(),
              fmt::format("{:g}", job.gpus()), job.time_limit() > 0 ? format_duration(job.time_limit()) : "-",
              job.submitter().empty() ? "-" : job.submitter(), job.type().empty() ? "batch" : job.type()});
     }
     if (std::ranges::count(queue.jobs(), "service", &model::QueuedJob::type) == 0)
         for (auto& row : rows) row.pop_back();
-    return table(rows);
+    if (!io.columns) return table(rows);
+    return terminal_table(
+        std::move(rows), io.width(),
+        {"Type", "Limit", "Reserved", "Allocs", "Priority", "Namespace", "Submitter", "GPUs"}, explanations);
 }
 
 std::string fair_share_table(const cluster::QueueStatus& queue) {
@@ -62,7 +70,7 @@ int show_batch_queue(Invocation& in) {
     if (auto decoded = model::json::decode(reply->body, queue); !decoded)
         return fail(in, "Error querying the queue: {}", decoded.error());
     if (queue.jobs().empty()) warn_of_unknown_namespace(in, *client);
-    in.io.line(queue.jobs().empty() ? "No batch jobs are waiting" : queued_jobs_table(queue, in.io.clock()));
+    in.io.line(queue.jobs().empty() ? "No batch jobs are waiting" : queued_jobs_table(queue, in.io));
     int64_t omitted = -queue.jobs_size();
     for (const auto& share : queue.namespaces()) omitted += share.waiting();
     if (omitted > 0) in.io.line(fmt::format("... and {} more", omitted));

@@ -138,11 +138,13 @@ int list_runs(Invocation& in) {
     if (is_cut && !in.given("n"))
         if (const auto added = add_unfinished_runs(*client, in.on("mine"), *runs); !added)
             return fail(in, "Error listing runs: {}", plain_error(added.error()));
+    const auto width = in.io.columns ? std::optional(in.io.width()) : std::nullopt;
     if (in.on("csv"))
         for (const auto& line : runs_csv(*runs)) in.io.data_line(line);
     else
-        in.io.line(runs->empty() ? "No runs"
-                                 : runs_table(*runs, client->options().namespace_name == "*", in.io.clock()));
+        in.io.line(runs->empty()
+                       ? "No runs"
+                       : runs_table(*runs, client->options().namespace_name == "*", in.io.clock(), width));
     if (is_cut)
         in.io.warn_line(fmt::format("These are the latest {}{}; -n lists more.", limit,
                                     in.given("n") ? "" : ", and all unfinished runs"));

@@ -1,20 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// Describes how a task failed: its event, and the end of its log.
+// Describes how a task failed, from its events and the end of its log.
 #pragma once
 #include <string>
+#include <vector>
 
 #include "cli/framework/support.h"
 
 namespace drover::cli {
 
 struct TaskFailure {
-    std::string task;   // empty if no task has failed
+    std::string task;   // empty if no task has failed or become unhealthy
     std::string event;  // on one line
-    int64_t time = 0;
 };
 
 // Returns the allocation's earliest failure.
 TaskFailure task_failure(const model::AllocationListStub& alloc);
+
+// Describes the earliest failure in `allocs`, with `prefix` at the start of each line, or returns an empty
+// string. Scripts read this text, and it needs no diagnosis from the servers.
+std::string failure_report(Invocation& in, const api::Client& client,
+                           const std::vector<model::AllocationListStub>& allocs, std::string_view prefix);
 
 // Returns the end of a task's stderr or, if that is empty, of its stdout. Each line begins with a newline.
 std::string log_tail(Invocation& in, const api::Client& client, const std::string& alloc_id,

@@ -37,6 +37,15 @@ Row limit_row(const model::QuotaLimit& limit, const model::QuotaResources* used,
             join(devices, ", ")};
 }
 
+// On a terminal, each resource has a row, since the columns of limit_row() are too wide.
+void add_transposed_rows(const Row& limit, std::vector<Row>& rows) {
+    constexpr std::string_view kResources[] = {"cpu (MHz)",       "cores",       "memory (MB)",
+                                               "memory_max (MB)", "allocations", "devices"};
+    for (size_t i = 0; i < std::size(kResources); ++i)
+        if (const auto& usage = limit.at(i + 1); !usage.empty())
+            rows.push_back({limit.front(), std::string(kResources[i]), usage});
+}
+
 // A table of its own, since scripts read the columns of the main one.
 void add_other_rows(const model::QuotaLimit& limit, const model::QuotaResources* used,
                     std::vector<Row>& rows) {
@@ -103,14 +112,15 @@ int show_limits(Invocation& in, api::Client& client, const model::QuotaSpec& quo
                 used = &of->second.region_limit();
         const auto& devices = (used ? usage->second : model::QuotaUsage::default_instance()).devices();
         rows.push_back(limit_row(limit, used, devices));
+        if (in.io.columns) add_transposed_rows(rows.back(), others);
         add_guarantee_rows(limit, used, devices, guarantees);
         add_other_rows(limit, used, others);
     }
     std::sort(rows.begin(), rows.end());
     rows.insert(rows.begin(), {"Region", "CPU Usage", "Core Usage", "Memory Usage", "Memory Max Usage",
                                "Allocation Usage", "Device Usage"});
-    in.io.line(table(rows));
-    if (others.size() > 1) in.io.line("\n" + table(others));
+    if (!in.io.columns) in.io.line(table(rows) + (others.size() > 1 ? "\n" : ""));
+    if (others.size() > 1) in.io.line(table(others));
     if (guarantees.size() > 1) {
         in.io.line("\n" + in.io.bold("Quota Guarantees"));
         in.io.line(table(guarantees));

@@ -13,6 +13,7 @@
 #include "model/node_conditions.h"
 #include "model/resources.h"
 #include "model/status.h"
+#include "proto/cluster/access.pb.h"
 #include "proto/cluster/health.pb.h"
 #include "proto/model/model.pb.h"
 
@@ -241,6 +242,10 @@ void NodeView::show_resources() {
                {fmt::format("{}/{} MHz", used.cpu, total.cpu),
                 fmt::format("{}/{}", mib(used.memory_mb), mib(total.memory_mb)),
                 fmt::format("{}/{}", mib(used.disk_mb), mib(total.disk_mb)), std::to_string(count)}}));
+    if (cluster::ACLCapabilitiesResponse granted;
+        in_.io.out_is_terminal && extras_.get_message("/v1/acl/capabilities", granted) &&
+        granted.acl_enabled() && !std::ranges::contains(granted.cluster_wide(), "management"))
+        in_.io.line("These figures omit the namespaces that your token may not read.");
 }
 
 void NodeView::show_host() {

@@ -15,6 +15,7 @@
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/format.h"
+#include "cli/output/terminal_table.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -170,7 +171,10 @@ int server_members(Invocation& in) {
         row.push_back(version_with_revision(tag("drover"), tag("drover_revision")));
         rows.push_back(std::move(row));
     }
-    in.io.line(table(rows));
+    in.io.line(
+        in.io.columns && !verbose
+            ? terminal_table(rows, in.io.width(), {"Raft Version", "Build", "Port", "Datacenter", "Region"})
+            : table(rows));
     if (!open.empty())
         in.io.error_line(
             fmt::format("\nAnyone who can reach the HTTP port of {} has full access and can run programs as "

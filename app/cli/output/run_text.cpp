@@ -9,6 +9,7 @@
 #include "base/number_list.h"
 #include "cli/output/csv.h"
 #include "cli/output/format.h"
+#include "cli/output/terminal_table.h"
 
 namespace drover::cli {
 namespace {
@@ -92,7 +93,8 @@ std::string gpu_usage_table(const model::Run& run) {
     return table(rows);
 }
 
-std::string runs_table(const std::vector<model::Run>& runs, bool with_namespace, int64_t now_ns) {
+std::string runs_table(const std::vector<model::Run>& runs, bool with_namespace, int64_t now_ns,
+                       std::optional<size_t> terminal_width) {
     std::vector<Row> rows = {{"ID", "Namespace", "Submitter", "Status", "Exit Code", "Indexes", "GPUs",
                               "Run Time", "Submitted", "Number"}};
     for (const auto& run : runs)
@@ -108,7 +110,9 @@ std::string runs_table(const std::vector<model::Run>& runs, bool with_namespace,
     }
     if (!with_namespace)
         for (auto& row : rows) row.erase(row.begin() + 1);
-    return table(rows);
+    if (!terminal_width) return table(rows);
+    return terminal_table(std::move(rows), *terminal_width,
+                          {"Other Devices", "Indexes", "GPUs", "Exit Code", "Submitter", "Run Time"});
 }
 
 std::vector<std::string> runs_csv(const std::vector<model::Run>& runs) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/submit/job_logs.h"
 
+#include <set>
+
 #include "base/strings.h"
 #include "cli/alloc/resumable_stream.h"
 #include "cli/framework/verb_flags.h"
@@ -12,13 +14,12 @@
 namespace drover::cli {
 namespace {
 
-bool has_task_named(const RunWatcher& watcher, const std::string& task) {
-    bool any_known = false;
-    for (const auto& alloc : watcher.allocations()) {
-        if (alloc.task_states().contains(task)) return true;
-        any_known |= !alloc.task_states().empty();
-    }
-    return !any_known;
+// Returns the tasks that the allocations have reported so far.
+std::set<std::string> reported_tasks(const RunWatcher& watcher) {
+    std::set<std::string> names;
+    for (const auto& alloc : watcher.allocations())
+        for (const auto& [name, state] : alloc.task_states()) names.insert(name);
+    return names;
 }
 
 bool has_started_task(const model::AllocationListStub& alloc) {
@@ -86,8 +87,10 @@ int print_job_logs(Invocation& in, api::Client& client) {
     if (watcher.run().archived())
         return fail(in, "Run {} {}, and its logs have been garbage-collected", subject->ref.job_id,
                     describe_run(watcher.run()));
-    if (in.given("task") && !has_task_named(watcher, in.text("task")))
-        return fail(in, "No allocation of {} has a task {}", in.args[0], quoted(in.text("task")));
+    if (const auto tasks = reported_tasks(watcher);
+        in.given("task") && !tasks.empty() && !tasks.contains(in.text("task")))
+        return fail(in, "No allocation of {} has a task {}. Its tasks are: {}", in.args[0],
+                    quoted(in.text("task")), join({tasks.begin(), tasks.end()}, ", "));
     const auto complete = print_run_output(in.io, client, watcher, selection);
     if (!complete) return fail(in, "Error following the run: {}", plain_error(complete.error()));
     if (watcher.allocations().empty())

@@ -37,29 +37,29 @@ class LogCopy {
             return true;
         }));
         write_(lines > 0 ? last_lines(text, lines) : "");
-        is_near_end_ = true;
+        follows_tail_ = true;
         return {};
     }
 
     // Copies from the cursor until the stream ends. Returns true if there was new output.
     Result<bool> copy(bool follow) {
         // A stream from the start repeats all rotated files, so after a tail, one from near the end is tried
-        // first.
+        // first. If it begins after the cursor, it would skip output, and is repeated from the start.
         constexpr int64_t kNearEndBytes = 64 << 10;
-        const bool from_end = std::exchange(is_near_end_, false);
+        const bool from_end = std::exchange(follows_tail_, false);
         const int64_t offset = cursor_.resume();
-        bool found = false, checks_start = from_end, began_too_late = false;
+        bool found = false, checks_start = from_end, skips_output = false;
         const auto on_frame = [&](const model::StreamFrame& frame) {
-            began_too_late =
+            skips_output =
                 !frame.data().empty() && std::exchange(checks_start, false) && cursor_.is_before(frame);
-            if (began_too_late) return false;
+            if (skips_output) return false;
             const auto data = cursor_.take(frame);
             found |= !data.empty();
             if (!data.empty() || frame.data().empty()) write_(data);
             return logs_.state != TaskLogs::State::Abandoned;
         };
         DROVER_CHECK(stream(from_end ? "end" : "start", from_end ? kNearEndBytes : offset, follow, on_frame));
-        return began_too_late ? copy(follow) : found;
+        return skips_output ? copy(follow) : found;
     }
 
     // An agent that shuts down can also end a stream normally, so only the end of a finished task's log
@@ -135,7 +135,7 @@ class LogCopy {
     const std::string& type_;
     const std::function<void(std::string_view)>& write_;
     LogCursor cursor_;
-    bool is_near_end_ = false;
+    bool follows_tail_ = false;  // copy_tail() has just left the cursor at the end
 };
 
 }  // namespace

@@ -53,6 +53,9 @@ class OutputCopier {
         if (watcher_.has_several_indexes())
             source.label = for_terminal(fmt::format("[{}] ", watcher_.label_of(alloc)));
         source.attempt = ++attempts_[{source.name, task}];
+        if (watcher_.is_service() && has_seen_all_)
+            print_run_note(io_, fmt::format("Task {:?} of allocation {:.8} started on node {:?}", task,
+                                            alloc.id(), source.node));
         const std::lock_guard lock(mutex_);
         queued_.push_back(&source);
         if (follow_ && watcher_.is_service() && queued_.size() + busy_.size() == kFollowedTasksMax + 1)
@@ -65,6 +68,7 @@ class OutputCopier {
 
     // Marks the tasks whose allocations were garbage-collected while they were followed.
     void keep_only(const std::set<std::string>& alloc_ids) {
+        has_seen_all_ = true;
         for (auto& [key, source] : sources_)
             if (!alloc_ids.contains(key.first)) source.logs.state = TaskLogs::State::Unreachable;
     }
@@ -164,7 +168,8 @@ class OutputCopier {
     const api::Client& client_;
     const RunWatcher& watcher_;  // only for the owner's thread
     const bool follow_;
-    // Only the owner's thread uses these three.
+    // Only the owner's thread uses these four.
+    bool has_seen_all_ = false;  // every task that had started at the beginning is tracked
     std::map<TaskKey, Source> sources_;
     std::map<TaskKey, int> attempts_;
     std::vector<std::thread> workers_;
