@@ -202,9 +202,10 @@ void warn_ports(const TaskGroup& group, std::vector<std::string>& warnings) {
     const auto labels = port_labels(group, nullptr);
     for (const auto& service : group.services())
         for (const auto& label : missing_ports(service, labels))
-            warnings.push_back(
-                fmt::format("group \"{}\": service \"{}\" uses port \"{}\", which no network block defines",
-                            group.name(), service.name(), label));
+            warnings.push_back(fmt::format(
+                "group \"{0}\": service \"{1}\" uses port \"{2}\", which no network block defines. "
+                "It cannot be registered: correct the name, or add port \"{2}\" {{}} to a network block",
+                group.name(), service.name(), label));
 }
 
 Findings check_services(const TaskGroup& group) {

@@ -160,7 +160,8 @@ std::optional<JobBlocker> failure_in_active_deployment(const State& state, const
     auto failure = diagnose_deployment(state, *latest);
     if (failure.cause != JobBlocker::Cause::Allocation) return {};
     failure.cause = JobBlocker::Cause::Wait;
-    failure.description = fmt::format("Version {}: {}", latest->job_version(), failure.description);
+    failure.description = fmt::format("Version {}: {}. To give up on it, run: drover deployment fail {:.8}",
+                                      latest->job_version(), failure.description, latest->id());
     return classified(std::move(failure), "deployment-failing", JobBlocker::Routine);
 }
 

@@ -9,6 +9,7 @@
 #include "server-lite/runs/alloc_failure.h"
 #include "server-lite/runs/attempts.h"
 #include "server-lite/runs/dependencies.h"
+#include "server-lite/serving/serving.h"
 #include "server-lite/state/packed_tasks.h"
 
 namespace drover::server {
@@ -145,6 +146,51 @@ OptionalWait failing_template(const State& state, const model::Job& job) {
     return longest;
 }
 
+// Two failures within this time are a crash loop, and a run of this length ends one.
+constexpr int64_t kCrashLoopNs = 5 * kMinute;
+
+// Returns the events of the failures that a task had shortly before its latest start. Only a failure delays
+// the restart.
+std::vector<const model::TaskEvent*> recent_failures(const model::TaskState& task) {
+    std::vector<const model::TaskEvent*> failures;
+    for (int i = 1; i < task.events_size(); ++i)
+        if (const auto& event = task.events(i); event.type() == "Restarting" && event.start_delay() > 0 &&
+                                                event.time() + kCrashLoopNs > task.started_at())
+            failures.push_back(&task.events(i - 1));
+    return failures;
+}
+
+// Covers the time between two crashes, in which the job's health is `running`.
+OptionalWait crash_loop(const State& state, const model::Job& job, TrackedTime& time) {
+    if (model::runs_to_completion(job.type())) return {};
+    OptionalWait longest;
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        const auto& brief = record->brief;
+        const auto is_restart = [](const PackedEvent& event) { return event.type() == "Restarting"; };
+        if (brief.terminal() || brief.client_status != model::kAllocClientRunning ||
+            time.has_reached(brief.modify_time + kCrashLoopNs) || !has_task_event(*record, is_restart))
+            return;
+        const auto alloc = record->alloc.without(kAllocMetrics | kAllocResources);
+        const int64_t started = brief.modify_time - min_uptime(alloc, brief.modify_time);
+        if (time.has_reached(started + kCrashLoopNs)) return;
+        for (const auto& task : group_of(*record).tasks()) {
+            const auto found = alloc.task_states().find(task.name());
+            if (found == alloc.task_states().end() || found->second.state() != model::kTaskStateRunning)
+                continue;
+            const auto failures = recent_failures(found->second);
+            if (failures.size() < 2) continue;
+            keep_longest(longest,
+                         make_wait("task-crashing",
+                                   fmt::format("Task {:?} runs again, but keeps failing: {}. For its "
+                                               "output, run: drover alloc logs -stderr {:.8} {}",
+                                               task.name(), failures.back()->display_message(), alloc.id(),
+                                               task.name()),
+                                   started, alloc.id()));
+        }
+    });
+    return longest;
+}
+
 // Reports a new version of a service that its dependencies keep from being deployed.
 OptionalWait dependency_wait(const State& state, const model::Job& job) {
     if (job.type() != model::kJobTypeService) return {};
@@ -221,6 +267,7 @@ std::vector<JobBlocker> job_waits(const State& state, const model::Job& job, Tra
     if (job.stop()) return waits;
     waits = stop_waits(state, job, time);
     if (auto wait = failing_template(state, job)) waits.push_back(std::move(*wait));
+    if (auto wait = crash_loop(state, job, time)) waits.push_back(std::move(*wait));
     if (auto wait = dependency_wait(state, job)) waits.push_back(std::move(*wait));
     if (auto wait = reschedule_wait(state, job, time)) waits.push_back(std::move(*wait));
     if (auto wait = skipped_launches(state, job)) waits.push_back(std::move(*wait));

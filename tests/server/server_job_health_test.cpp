@@ -318,6 +318,7 @@ TEST_F(JobHealthTest, AFailedCanaryIsNamedWhileItsDeploymentRuns) {
     ASSERT_TRUE(client_.report_healthy(submit(web)));
     ASSERT_TRUE(client_.report(submit(web, 1), "failed"));
     EXPECT_THAT(only_wait(), ::testing::StartsWith("Version 1"));
+    EXPECT_THAT(only_wait(), ::testing::HasSubstr("drover deployment fail "));
 }
 
 TEST(JobHealthBeforeScheduling, IsPending) {

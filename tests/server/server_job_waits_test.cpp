@@ -37,6 +37,8 @@ class JobWaitsTest : public ::testing::Test {
         event.set_display_message(message);
         event.set_time(runtime().unix_now() + kHour);
         if (type == "Restarting") task.set_last_restart(event.time());
+        if (type == "Restarting") event.set_start_delay(restart_delay_);
+        if (type == "Started") task.set_started_at(event.time());
         if (type == "Pausing") task.set_paused("scheduled_pause");
         update_.set_id(client_.wait_for_allocs(1).at(0).id());
         update_.set_client_status(status == "running" ? status : "pending");
@@ -62,6 +64,7 @@ class JobWaitsTest : public ::testing::Test {
     std::unique_ptr<Server> server_;
     FakeClient client_;
     model::Allocation update_;
+    int64_t restart_delay_ = 0;  // a restart after a failure has one
 };
 
 TEST_F(JobWaitsTest, NamesTheGroupThatStallsADrain) {
@@ -106,6 +109,28 @@ TEST_F(JobWaitsTest, ARestartBeginsANewWaitButProgressDoesNot) {
     EXPECT_EQ(described(), "Task \"t\" has not started: Downloading image");
     report("t", "pending", "Pausing");
     EXPECT_EQ(described(), "");
+}
+
+TEST_F(JobWaitsTest, ACrashLoopIsReportedBetweenItsCrashes) {
+    run(*server_, service_job("web", 1));
+    const auto restart = [&](int64_t delay) {
+        restart_delay_ = delay;
+        report("t", "pending", "Terminated", "Exit Code: 3");
+        report("t", "pending", "Restarting");
+        report("t", "running", "Started");
+        return described("task-crashing");
+    };
+    report("t", "running", "Started");
+    EXPECT_EQ(restart(0), "");  // requested
+    EXPECT_EQ(restart(kSecond), "");
+    advance(6 * kMinute);
+    EXPECT_EQ(restart(kSecond), "");  // the previous failure is too long ago
+    EXPECT_TRUE(restart(kSecond).starts_with("Task \"t\" runs again, but keeps failing: Exit Code: 3."));
+    advance(4 * kMinute);
+    report("t", "running", "Signaling");
+    EXPECT_NE(described("task-crashing"), "");
+    advance(61 * kSecond);
+    EXPECT_EQ(described("task-crashing"), "");
 }
 
 TEST_F(JobWaitsTest, FollowsTheLifecycleOrder) {
