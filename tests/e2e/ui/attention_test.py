@@ -155,7 +155,7 @@ class Attention(AclPageTest):
 
     def test_the_gpu_page(self) -> None:
         page = self.visit("/ui/gpus")
-        for table, row in (("Queue", r"finetune\s+1\s+in [23] h \d+ min\s+speech.*Capacity"),
+        for table, row in (("Queue", r"finetune\s+Capacity\s+1\s+in [23] h \d+ min\s+speech"),
                            ("Queue", "<i>huge.*Never fits"),
                            ("Shares", r"vision\s+4\s+3\.6\s+3\s"), ("Shares", r"speech\s+2\s+0\s+1\s"),
                            ("Idle GPUs", r"notebook.*2 GiB.*GPU-5")):
@@ -221,6 +221,9 @@ class Attention(AclPageTest):
                 self.api("GET", path, secret=secret)
             self.assertNotIn("vision", str(self.api("GET", path, secret=operator)))
         self.assertNotIn("exited", str(self.api("GET", "/v1/jobs?health=true", secret=operator)))
+        self.use_token(operator)
+        for path in ("", "clients"):
+            self.visit(f"/ui/{path}").see("Reserved amounts count only the namespaces")
 
     def test_with_a_lost_node_and_an_old_backup(self) -> None:
         with mock.patch.object(type(self), "agent", self.neglected):

@@ -2,7 +2,7 @@
 // Tests the web UI's pure functions, without a browser.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { volumesOf } from '../../../app/ui/src/data/model.js';
+import { diffValue, volumesOf } from '../../../app/ui/src/data/model.js';
 import { restartInTurn } from '../../../app/ui/src/data/restart.js';
 import {
   allocDetails,
@@ -13,6 +13,14 @@ import {
   quotaRows,
   timeLeft,
 } from '../../../app/ui/src/data/summaries.js';
+
+test('a diff shows durations as a job file has them', () => {
+  assert.equal(diffValue('KillTimeout', '5000000000'), '5s');
+  assert.equal(diffValue('HealthyDeadline', '5400500000000'), '1h30m0.5s');
+  assert.equal(diffValue('Delay', '0'), '0');
+  assert.equal(diffValue('DiskMB', '2000000'), '2000000');
+  assert.equal(diffValue('Interval', ''), '""');
+});
 
 test('filters count runs apart from the jobs that they are folded under', () => {
   const job = (ID, Status, ParentID = '') => ({ ID, Status, ParentID, Namespace: 'default' });

@@ -42,6 +42,16 @@ export function longDuration(ms) {
   return `${Math.floor(minutes / 60)} h${minutes % 60 ? ` ${minutes % 60} min` : ''}`;
 }
 
+const DURATION_FIELD = /(Time|Timeout|Deadline|Delay|Interval|Stagger|Splay|Grace|Duration|After|TTL|Retention)$/;
+
+// Returns a value of a job diff, with nanoseconds written as in a job file.
+export function diffValue(name, value) {
+  const ms = DURATION_FIELD.test(name) && /^[1-9]\d*000000$/.test(value) ? Number(value.slice(0, -6)) : 0;
+  const parts = { h: Math.floor(ms / 36e5), m: Math.floor(ms / 6e4) % 60, s: (ms % 6e4) / 1e3 };
+  const text = Object.entries(parts).map(([unit, amount]) => (amount ? amount + unit : ''));
+  return text.join('') || value || '""';
+}
+
 export function groupBy(list, key) {
   const groups = new Map();
   for (const item of list) {

@@ -25,7 +25,7 @@ import { useLoadedNodes, useRacks, useUsed } from '../data/nodes.js';
 import { to, useParam } from '../data/route.js';
 import { Attention } from '../parts/attention.jsx';
 import { Bar, Card, Empty, Facts, Head, Loaded, Problem, Search, Status, Swatch } from '../parts/basics.jsx';
-import { Figure, ResourceGauge } from '../parts/resources.jsx';
+import { Figure, PartialReservations, ResourceGauge } from '../parts/resources.jsx';
 import { JobTable } from './jobs.jsx';
 
 const JOBS_LISTED_MAX = 30;
@@ -229,6 +229,7 @@ function NodeMap({ nodes, running }) {
         </Figure>
         <Gauges nodes={ready} used={used} allocs={running} colour={colour} />
       </div>
+      <PartialReservations />
       <div class="row">
         <h2 class="grow">Reserved resources by node</h2>
         <Search label="Node, rack or job" value={search} onInput={setSearch} />

@@ -30,6 +30,8 @@ export const JOB_TABS = ['timeline', 'versions', 'deployments', 'evaluations', '
 const pathOf = (job, part = '') => `${v1`job/${job.ID}`}${part}?namespace=${encodeURIComponent(job.Namespace)}`;
 const usePart = (job, part, ...names) => useQuery(pathOf(job, part), ofJob(job.ID, job.Namespace, 'Job', ...names));
 const hasRuns = (job) => Boolean(job.Periodic || (job.ParameterizedJob && !job.Dispatched));
+const isRun = (job) => job.Type.endsWith('batch') && !hasRuns(job);
+const hasEnded = (job) => isRun(job) && job.Status === 'dead';
 const newest = (list) => (list ?? []).toSorted((a, b) => b.CreateIndex - a.CreateIndex);
 
 // Allocation events lack the job version, so the list is refetched after each plan result.
@@ -78,7 +80,7 @@ function Group({ job, group, allocs, queued }) {
         <Tags of={group.Tasks.map((task) => `${task.Name} · ${task.Driver}`)} />
       </div>
       {!hasRuns(job) && <Counts of={{ running: 0, ...counts, queued }} whole={job.Stop ? 0 : group.Count} />}
-      {!job.Type.startsWith('sys') && !hasRuns(job) && (
+      {!job.Type.startsWith('sys') && !hasRuns(job) && !hasEnded(job) && (
         <Action
           need="submit-job|scale-job"
           namespace={job.Namespace}
@@ -119,7 +121,6 @@ function Overview({ job, summary, health }) {
   const services = useQuery(pathOf(job, '/services'), ofJob(job.ID, job.Namespace, 'Service')).data;
   const checked = useMemo(() => withChecks(allocs.data ?? [], services), [allocs.data, services]);
   const byGroup = groupBy(checked, (alloc) => alloc.TaskGroup);
-  const isRun = job.Type.endsWith('batch') && !hasRuns(job);
   const Blocked = job.Type === 'batch' ? QueueCard : Card;
   const notices = (
     <>
@@ -134,7 +135,7 @@ function Overview({ job, summary, health }) {
   );
   return (
     <>
-      {isRun && (
+      {isRun(job) && (
         <RunCards job={job} allocs={allocs.data ?? []} explained={health?.AllocID}>
           {notices}
         </RunCards>
@@ -161,7 +162,7 @@ function Overview({ job, summary, health }) {
           Description: job.UI?.Description,
         }}
       />
-      {!isRun && notices}
+      {!isRun(job) && notices}
       {deployment && (inProgress(deployment) || deployment.Status === 'failed') && <Deployment of={deployment} />}
       <Card title="Task groups">
         {job.TaskGroups.map((group) => (
@@ -286,7 +287,9 @@ const PARTS = {
   definition: ({ job }) => <Definition key={job.JobModifyIndex} job={job} />,
 };
 
-function Buttons({ job }) {
+function Buttons({ job, outcome }) {
+  // Stopping a failed run dismisses its problem, and one that has succeeded has nothing to stop.
+  const isOver = job.Stop || (hasEnded(job) && outcome === 'succeeded');
   const purge = () => remove(`${pathOf(job)}&purge=true`).then(() => go('/ui/jobs'));
   const start = async () =>
     put(pathOf(job), {
@@ -320,7 +323,7 @@ function Buttons({ job }) {
           Start
         </Action>
       )}
-      {job.Stop ? (
+      {isOver ? (
         <Action
           key="purge"
           kind="danger"
@@ -368,12 +371,12 @@ export function Job({ id, namespace, tab }) {
         title={id}
         above={
           <>
-            <a href="/ui/jobs">Jobs</a> / {namespace}
+            {job && isRun(job) ? <a href="/ui/runs">Runs</a> : <a href="/ui/jobs">Jobs</a>} / {namespace}
           </>
         }
         status={health}
       >
-        {job && <Buttons job={job} />}
+        {job && <Buttons job={job} outcome={health && listed.Health?.Outcome} />}
       </Head>
       <Tabs base={to.job(id, namespace)} names={JOB_TABS} current={tab} />
       <Loaded query={query} what="this job">

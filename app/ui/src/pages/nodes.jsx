@@ -29,7 +29,7 @@ import { AllocTable } from '../parts/allocs.jsx';
 import { ProblemNotices, ProblemTag, useProblems } from '../parts/attention.jsx';
 import { AgentLogLink, Ago, Bar, Card, Facts, Head, Loaded, Search, Status } from '../parts/basics.jsx';
 import { NodeMeta } from '../parts/node_meta.jsx';
-import { Legend, Meter, RESERVED, ResourceCell, ResourceGauge, USED } from '../parts/resources.jsx';
+import { Legend, Meter, PartialReservations, RESERVED, ResourceCell, ResourceGauge, USED } from '../parts/resources.jsx';
 import { Table } from '../parts/table.jsx';
 import { Topology } from '../parts/topology.jsx';
 import { PluginTable } from './plugins.jsx';
@@ -78,6 +78,7 @@ export function Nodes() {
         />
         <Search label="Filter nodes" value={search} onInput={setSearch} />
       </Head>
+      <PartialReservations />
       <Loaded query={nodes} what="nodes">
         {(list) => (
           <Table
@@ -293,6 +294,7 @@ function Details({ node: plain, allocs }) {
           />
         ))}
       </div>
+      <PartialReservations />
       <Topology node={node} colour={jobColours(node.allocs).colour} />
       {nodeDevices(node).length > 0 && <Devices node={node} gpus={utilization?.GPUs} />}
       <Card title="Allocations" kind="flush">

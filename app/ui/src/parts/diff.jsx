@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Renders the changed parts of a job diff from the API.
+import { diffValue } from '../data/model.js';
 import { Empty } from './basics.jsx';
 
 const SIGNS = { Added: '+', Deleted: '−', Edited: '~' };
@@ -9,9 +10,9 @@ const Notes = ({ of }) => of.Annotations?.map((note) => <em> {note}</em>);
 const FieldChange = ({ of }) => (
   <li class={of.Type}>
     <i>{SIGNS[of.Type]}</i>
-    {of.Name}: {of.Type !== 'Added' && <del>{of.Old || '""'}</del>}
+    {of.Name}: {of.Type !== 'Added' && <del>{diffValue(of.Name, of.Old)}</del>}
     {of.Type === 'Edited' && ' → '}
-    {of.Type !== 'Deleted' && <ins>{of.New || '""'}</ins>}
+    {of.Type !== 'Deleted' && <ins>{diffValue(of.Name, of.New)}</ins>}
     <Notes of={of} />
   </li>
 );

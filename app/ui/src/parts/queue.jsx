@@ -36,6 +36,7 @@ export const Since = ({ time }) => duration(Math.max(0, Date.now() - moment(time
 
 const COLUMNS = [
   { name: 'Job', by: (job) => job.JobID, width: '17%' },
+  { name: 'Reason', by: (job) => job.Reason, cell: reason, width: '125px' },
   {
     name: 'Position',
     by: (job) => job.Position || Number.MAX_VALUE,
@@ -55,7 +56,6 @@ const COLUMNS = [
     cell: (job) => <Since time={job.WaitingSince} />,
     width: '85px',
   },
-  { name: 'Reason', by: (job) => job.Reason, cell: reason, width: '125px' },
   { name: 'Details', cell: (job) => <Long text={job.Description} /> },
 ];
 

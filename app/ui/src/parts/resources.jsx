@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows what allocations have reserved of a resource beside what is really used.
+import { useCan } from '../data/access.js';
 import { RESOURCES, percent } from '../data/model.js';
 import '../styles/health.css';
 import { Bar } from './basics.jsx';
 
 export const RESERVED = 'var(--accent)';
 export const USED = 'var(--used)';
+
+// The browser adds up the allocations that it may list.
+export const PartialReservations = () =>
+  !useCan()('management') && <p class="dim">Reserved amounts count only the namespaces that your token can read.</p>;
 
 // A bar with its percentage. `amount` is null or undefined if it is not measured.
 export function Meter({ label, amount, whole, colour, parts = [[amount, colour]] }) {
