@@ -88,10 +88,10 @@ std::vector<ConfigError> container_config_errors(const TaskGroup& group, const T
 }
 
 void warn_unpublished_ports(const TaskGroup& group, std::vector<std::string>& warnings) {
-    const auto is_enclosed = [&](const Task& task) { return has_own_network(group, task); };
-    const auto container = std::ranges::find_if(group.tasks(), is_enclosed);
+    const auto has_network = [&](const Task& task) { return has_own_network(group, task); };
+    const auto container = std::ranges::find_if(group.tasks(), has_network);
     if (container == group.tasks().end() || has_group_network_namespace(group)) return;
-    const bool has_only_containers = std::ranges::all_of(group.tasks(), is_enclosed);
+    const bool has_only_containers = std::ranges::all_of(group.tasks(), has_network);
     for (const auto* port : ports_of_networks(group.networks())) {
         // A task on the host's network can listen on the port itself, but `to` has no meaning for it.
         if (!has_only_containers && port->to() <= 0) continue;

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "model/json/json.h"
+#include "model/validate.h"
 
 namespace drover::model {
 namespace {
@@ -76,6 +77,23 @@ TEST(ContainerChecks, WarnsOfAPortThatNoTaskPublishes) {
     EXPECT_EQ(port_warnings(group).size(), 1U);
     group.mutable_networks(0)->mutable_dynamic_ports(0)->set_to(0);
     EXPECT_THAT(port_warnings(group), ElementsAre());
+}
+
+TEST(ContainerChecks, WarnsOfHabitsThatMeanSomethingElseHere) {
+    const auto warnings_of = [](const TaskGroup& group) {
+        Job job;
+        *job.add_task_groups() = group;
+        return job_warnings(job);
+    };
+    auto group = container_group(R"("ports": ["http"], "volumes": ["./html:/www", "local/a:/a"])");
+    EXPECT_THAT(warnings_of(group), ElementsAre(HasSubstr(R"(volume "./html:/www" is an empty directory)")));
+    auto& task = *group.mutable_tasks(0);
+    task.add_templates()->set_embedded_tmpl(R"({{ env "MODE" }} {{ with $x }}{{ $x.Env.A }}{{ end }})");
+    EXPECT_THAT(warnings_of(group), ElementsAre());
+    task.add_templates()->set_embedded_tmpl("mode={{ .Env.MODE }}");
+    task.set_driver("${oci}");
+    EXPECT_THAT(warnings_of(group),
+                ElementsAre(HasSubstr(R"(write driver = "oci")"), HasSubstr(R"(write env "MODE")")));
 }
 
 }  // namespace

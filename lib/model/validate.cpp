@@ -2,6 +2,8 @@
 // See validate.h: the job itself. Its groups and tasks are in validate_group.cpp and validate_task.cpp.
 #include "model/validate.h"
 
+#include <re2/re2.h>
+
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -10,10 +12,12 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/canonicalize.h"
+#include "model/config_values.h"
 #include "model/container_checks.h"
 #include "model/cron.h"
 #include "model/dependencies.h"
 #include "model/expression_budget.h"
+#include "model/image_tasks.h"
 #include "model/limits.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
@@ -281,6 +285,34 @@ bool uses_connect(const TaskGroup& group) {
     return std::ranges::any_of(group.services(), &Service::has_connect);
 }
 
+// Warns of habits from Docker and Compose that are valid here, but mean something else.
+void warn_task(const TaskGroup& group, const Task& task, std::vector<std::string>& out) {
+    const auto add = [&](const std::string& text) {
+        out.push_back(fmt::format("group {:?}: task {:?}: {}", group.name(), task.name(), text));
+    };
+    static const RE2 kUnquotedName(R"(\$\{(\w+)\})"), kEnvField(R"(\{\{-?\s*\.Env\.(\w+))");
+    std::string name;
+    if (RE2::FullMatch(task.driver(), kUnquotedName, &name))
+        add(fmt::format("the driver's name needs quotes: write driver = {:?}", name));
+    for (const auto& file : task.templates())
+        if (one_of(file.left_delim(), {"", "{{"}) &&
+            RE2::PartialMatch(file.embedded_tmpl(), kEnvField, &name))
+            add(fmt::format("in the template for {:?}, .Env.{} has no value: write env {:?}",
+                            file.dest_path(), name, name));
+    // Only an artifact, a template or a payload can put files there before the task starts.
+    const bool starts_empty =
+        task.artifacts().empty() && task.templates().empty() && !task.has_dispatch_payload();
+    if (!starts_empty || !takes_docker_config(task.driver())) return;
+    static const RE2 kDotPath(R"(^\./)"), kTaskPath(R"(^\./(local|secrets)[/:])");
+    for (const auto* volume : config_values(task.config(), "volumes"))
+        if (const auto& text = volume->string_value();
+            RE2::PartialMatch(text, kDotPath) && !RE2::PartialMatch(text, kTaskPath))
+            add(fmt::format(
+                "the source of volume {:?} is an empty directory on the node, and not beside the job "
+                "file. Send files with a template or artifact block, or keep data in a host volume",
+                text));
+}
+
 void warn_group(const Job& job, const TaskGroup& group, std::vector<std::string>& out) {
     auto add = [&]<class... Args>(fmt::format_string<Args...> format, Args&&... args) {
         out.push_back(fmt::format(format, std::forward<Args>(args)...));
@@ -361,6 +393,7 @@ std::vector<std::string> job_warnings(const Job& submitted) {
     int promoting = 0;
     for (const auto& group : job.task_groups()) {
         warn_group(job, group, out);
+        for (const auto& task : group.tasks()) warn_task(group, task, out);
         promoting += group.update().auto_promote() ? 1 : 0;
     }
     if (promoting > 0 && promoting < job.task_groups_size())

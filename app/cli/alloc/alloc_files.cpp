@@ -165,6 +165,9 @@ int alloc_logs(Invocation& in) {
                                  (in.on("job") || names_job(*client, in.args[0], "/v1/allocations"));
     if (names_whole_job) return print_job_logs(in, *client);
     auto target = pick_log_target(in, *client);
+    if (!target && in.on("tail") && in.args.size() == 2 && parse_uint(in.args[0]))
+        return fail(in, "-tail takes no number. Run: drover logs -n {} {}", in.args[0],
+                    shell_word(in.args[1]));
     if (!target) return kExitError;
     const bool plain = !in.on("stdout") && !in.on("stderr") && wish->origin == "start";
     if (in.on("f") && plain) return follow_both(in, *client, *target);

@@ -29,7 +29,8 @@ constexpr NextStep kNextSteps[] = {
      "new token."},
     {ErrorOrigin::Agent, "Permission denied$",
      "Set DROVER_TOKEN to a valid ACL token that allows this, or run `drover login` if the cluster has "
-     "single sign-on. To check the current token, run `drover acl token self`.\nFor jobs, variables and "
+     "single sign-on. A token is its Secret ID, and not its Accessor ID. To check the current token, run "
+     "`drover acl token self`.\nFor jobs, variables and "
      "volumes, also check DROVER_NAMESPACE or -namespace. To see your namespaces, run `drover namespace "
      "list`."},
     {ErrorOrigin::Any, "nonexistent namespace \"|matched no namespaces$",
@@ -48,6 +49,8 @@ constexpr NextStep kNextSteps[] = {
      "Use an https:// address in DROVER_ADDR or -address."},
     {ErrorOrigin::Local, "^No node\\(s\\) with prefix",
      "Use a node's full name or a prefix of its ID. To list the nodes, run `drover node status`."},
+    {ErrorOrigin::Local, R"re(^No job\(s\) with prefix or ID "[^"]*\.(hcl|nomad|json)")re",
+     "Give the job's name, and not its file. To list the jobs, run `drover job status`."},
     {ErrorOrigin::Local, "^No job\\(s\\) with prefix",
      "To list the jobs of all namespaces, run `drover job status -namespace '*'`."},
     {ErrorOrigin::Local, "^No allocation\\(s\\) with prefix",
@@ -66,6 +69,18 @@ constexpr NextStep kNextSteps[] = {
      R"(Write a block of names and values, as in env { NAME = "value" }.)"},
     {ErrorOrigin::Local, R"((?s)must be a whole number.*\bcpu\s*=)",
      "cpu is in MHz, such as 500. For whole cores, write cores = N."},
+    {ErrorOrigin::Local, R"re("(resources|config|env|template|artifact|volume_mount)" is not a block here)re",
+     "In a job file, that block belongs directly in a task."},
+    {ErrorOrigin::Local, R"re("(network|volume|ephemeral_disk)" is not a block here)re",
+     "In a job file, that block belongs directly in a group."},
+    {ErrorOrigin::Local, R"((?s)\bmemory\s*=\s*"\d+ ?[KMGkmg])", "memory is a number of MB, such as 512."},
+    {ErrorOrigin::Any, "volume_mount \\d+: the group has no volume",
+     "Declare it in the group:\n  volume \"NAME\" {\n    type   = \"host\"\n    source = \"HOST_VOLUME\"\n  "
+     "}"},
+    {ErrorOrigin::Local, "^Error reading the volume specification: .*No such file",
+     "The argument is a file that describes the volume. `drover volume init` writes an example."},
+    {ErrorOrigin::Local, "^Variable not found$",
+     "Give its whole path, and check the namespace. To list the variables, run `drover var list`."},
     {ErrorOrigin::Any, R"(command "bash": not found)", "The task has no bash. Try sh."},
 };
 
@@ -91,6 +106,8 @@ constexpr std::pair<const char*, const char*> kJobProblemSteps[] = {
 };
 
 std::string_view connection_advice(const api::NoResponse& request, std::string_view profile_address) {
+    if (request.address.ends_with(":4647") || request.address.ends_with(":4648"))
+        return "By default, the ports 4647 and 4648 are for traffic between agents. The HTTP API is at 4646.";
     switch (request.failure.cause) {
         case http::Cause::NoTls:
             return "Use an http:// address in DROVER_ADDR or -address.";

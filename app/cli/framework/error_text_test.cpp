@@ -86,6 +86,14 @@ TEST(ErrorText, CommonErrorsNameTheNextStep) {
         {local_error("Namespace \"a\" matched no namespaces"), "\nTo list the namespaces"},
         {local_error("Failed to parse answer: EOF"), "add -yes"},
         {local_error("No job(s) with prefix or ID \"a\" found"), "found\nTo list the jobs"},
+        {local_error("No job(s) with prefix or ID \"a.nomad.hcl\" found"), "and not its file"},
+        {local_error("Variable not found"), "`drover var list`"},
+        {local_error("Error reading the volume specification: open a: No such file"), "`drover volume init`"},
+        {local_error("a.hcl:2,5-14: \"resources\" is not a block here."), "directly in a task"},
+        {local_error("a.hcl:2,5-14: \"network\" is not a block here."), "directly in a group"},
+        {local_error("a.hcl:2,5-14: Unsuitable value\n  2: memory = \"512M\""), "a number of MB"},
+        {response_error(400, "volume_mount 1: the group has no volume \"a\""), "\n  volume \"NAME\" {"},
+        {api::no_response_error(http::to_error({Cause::Closed}), "https://a:4647"), "HTTP API is at 4646"},
     };
     for (const auto& [error, part] : cases) testing::shows(on_terminal(error), part);
 }
