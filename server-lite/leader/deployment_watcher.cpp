@@ -78,18 +78,29 @@ JobPtr stable_version(const State& state, const model::Deployment& deployment) {
     return nullptr;
 }
 
-// Returns true if the update has stopped allocations of the group, none is serving, and a revert can end
-// that.
+// Returns true if the group's tasks have been healthy, in this deployment or in a version with other counts.
+bool is_proven(const State& state, const model::Deployment& deployment, const std::string& name) {
+    if (deployment.task_groups().at(name).healthy_allocs() > 0) return true;
+    const auto job = state.job(deployment.namespace_(), deployment.job_id());
+    const auto good = job ? Fallback(state, job).good_version(name) : nullptr;
+    return good && !model::spec_changed(without_counts(*good), without_counts(*job));
+}
+
+// Returns true if the update has stopped allocations of the group or made their checks fail, none is serving,
+// and a revert can end that.
 bool has_caused_outage(const State& state, const model::Deployment& deployment, const std::string& name) {
     if (!deployment.task_groups().at(name).auto_revert() || !stable_version(state, deployment)) return false;
     if (waits_for_nodes(state)) return false;  // after a restore, it is not known yet what serves
-    bool has_stopped = false;
+    bool has_stopped = false, fails_after_update_in_place = false;
     for (const auto& record : state.job_allocs(deployment.namespace_(), deployment.job_id())) {
         if (record->alloc.task_group() != name) continue;
         if (is_serving(state, *record)) return false;
-        has_stopped |= record->brief.deployment_id == deployment.id() && updated_predecessor(state, *record);
+        if (record->brief.deployment_id != deployment.id()) continue;
+        has_stopped |= updated_predecessor(state, *record) != nullptr;
+        fails_after_update_in_place |=
+            record->brief.create_index < deployment.create_index() && has_failing_check(*record);
     }
-    return has_stopped;
+    return has_stopped || (fails_after_update_in_place && !is_proven(state, deployment, name));
 }
 
 // Returns true if the progress deadline counts for the group. It begins with the first placement, or before
@@ -106,14 +117,6 @@ bool awaits_progress(const State& state, const model::Deployment& deployment, co
         return record->alloc.task_group() == name && !is_leftover(*record, *job) &&
                (!record->brief.terminal() || lacks_successor(*record->alloc));
     });
-}
-
-// Returns true if the group's tasks have been healthy, in this deployment or in a version with other counts.
-bool is_proven(const State& state, const model::Deployment& deployment, const std::string& name) {
-    if (deployment.task_groups().at(name).healthy_allocs() > 0) return true;
-    const auto job = state.job(deployment.namespace_(), deployment.job_id());
-    const auto good = job ? Fallback(state, job).good_version(name) : nullptr;
-    return good && !model::spec_changed(without_counts(*good), without_counts(*job));
 }
 
 // Until when the group must have made progress. What its last step became while the server was away or slept,

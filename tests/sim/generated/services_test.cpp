@@ -150,6 +150,12 @@ TEST_F(Services, AnUpdateThatLeavesNothingServingRevertsAtItsFirstFailure) {
     EXPECT_EQ(serving(), 1);
 }
 
+TEST_F(Services, AnUpdateInPlaceThatLeavesNothingServingRevertsBeforeItsProgressDeadline) {
+    play("cluster\nrun job=a type=service parallel=1 warms-up=2 auto-revert\nwait s=30");
+    play("edit job=a priority=60\nwait s=1\nbreak-check job=a\nwait s=80");
+    EXPECT_EQ(job()->version(), 2);
+}
+
 TEST_F(Services, ScalingDuringABrokenUpdateAddsTheGoodVersion) {
     play("cluster\nrun job=a type=service count=2 parallel=1\nwait s=30\nedit job=a tasks broken\nwait s=10");
     play("scale job=a count=4\nwait s=20");
