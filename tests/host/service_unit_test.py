@@ -24,7 +24,9 @@ Before=drover.service
 RemainAfterExit=yes
 ExecStop=/bin/sh /root/witness
 """
-LEFT = "pgrep -lf 'drover-|sleep 3600' | grep -Ev ' (find|touch)$'"  # the stop commands of drover-tasks.service
+# The stop commands of drover-tasks.service run at the same time. They are recognized by their argument, because a
+# process's name changes while systemd starts it.
+LEFT = "pgrep -af 'drover-|sleep 3600' | grep -vF /var/lib/drover-tasks"
 WITNESS = f"""echo "<2>left: [$({LEFT})], last line: [$(tail -n 1 {LOG})]" > /dev/kmsg"""
 
 
