@@ -7,6 +7,7 @@
 #include "server-lite/runs/dependencies.h"
 #include "server-lite/serving/serving.h"
 #include "server-lite/serving/stop_budget.h"
+#include "server-lite/serving/surge.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -169,6 +170,10 @@ RollingRestart::Decision RollingRestart::decide(const State& state, const model:
     if (by_template && record.brief.client_status == model::kAllocClientPending &&
         waited < model::template_deadline(group))
         return {.held_by = record.alloc->id(), .reason = "its start has not been reported yet"};
+    // It is about to be stopped, and its replacement reads the new data at its start.
+    if (by_template && has_surged(*record.alloc) && is_serving(state, record) &&
+        waited < model::template_deadline(group))
+        return {.held_by = record.alloc->next_allocation(), .reason = "a drain is replacing the allocation"};
     // An unproven allocation's restart uses no budget, but it must not seem to serve until that is reported.
     std::set<std::string_view> about_to_restart;
     for (const auto& [id, turn] : turns_)

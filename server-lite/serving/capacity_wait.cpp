@@ -2,6 +2,7 @@
 #include "server-lite/serving/capacity_wait.h"
 
 #include "model/status.h"
+#include "server-lite/serving/device_faults.h"
 #include "server-lite/serving/service_replicas.h"
 
 namespace drover::server {
@@ -12,6 +13,7 @@ bool has_unproven_replica(const State& state, const model::Deployment& deploymen
     const auto is_unproven = [&](const AllocPtr& record) {
         const auto& alloc = record->brief;
         if (alloc.deployment_id != deployment.id() || record->alloc.task_group() != group) return false;
+        if (alloc.client_terminal && lost_its_device(*record->alloc)) return false;
         if (!alloc.healthy) return !alloc.terminal() || is_failed_replica(*record);
         return !*alloc.healthy && record->alloc->next_allocation().empty();
     };

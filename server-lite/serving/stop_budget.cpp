@@ -8,6 +8,7 @@
 #include "server-lite/serving/canaries.h"
 #include "server-lite/serving/drains.h"
 #include "server-lite/serving/serving.h"
+#include "server-lite/serving/surge.h"
 
 namespace drover::server {
 namespace {
@@ -155,7 +156,8 @@ bool StopBudget::failed_before_restart(const ServiceReplica& replica) const {
         return record.brief.serving && record.brief.create_time < replica.restarted_at &&
                serving_of(state_, record).since() < replica.restarted_at;
     };
-    return replica.restarted_at != 0 && is_as_before_restart(*replica.record) &&
+    // A replacement that warms up beside its restarted predecessor has no restart time of its own.
+    return restart_time(*replica.record) != 0 && is_as_before_restart(*replica.record) &&
            serving_of(state_, *replica.record).state() < model::Serving::PARTLY_UP &&
            std::ranges::any_of(
                serving_, [&](std::string_view id) { return is_as_before_restart(*replicas_.at(id).record); });
@@ -221,7 +223,10 @@ bool StopBudget::is_free(const AllocRecord& record) const {
 }
 
 std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
-    const auto own = replicas_.find(record.brief.id);
+    // An allocation whose replacement has started beside it still serves for their replica.
+    const bool stands_in = operation_.kind == StopOperation::Restart && has_surged(*record.alloc);
+    const auto own = replicas_.find(
+        stands_in ? latest_replacement(state_, state_.alloc(record.brief.id))->brief.id : record.brief.id);
     if (unhealthy_ && operation_.kind == StopOperation::Update)
         return StopRefusal{StopRefusal::Unhealthy, *unhealthy_};
     if (remaining_unproven(record) <= 0)

@@ -304,10 +304,27 @@ class Reconciler {
         rollout_.want(group, std::min(group.count(), changed),
                       desired.destructive_update() + desired.in_place_update() + desired.canary(), allocs,
                       tried);
+        if (changed == 0) include_outdated(of);
         const bool settled = destructive.empty() && desired.in_place_update() == 0 && missing == 0 &&
                              replaced <= count_excused(s) && s.migrate.empty() && s.later.empty() &&
                              (s.away.empty() || !s.keep.empty());
         return settled && rollout_.done(group, s.keep) && rollout_.done(group, s.away);
+    }
+
+    // Allocations that are unreachable or migrating begin no deployment, but one cannot end without them.
+    void include_outdated(const Group& of) {
+        int64_t outdated = 0;
+        bool replaces = false;
+        for (const auto* set : {&of.sorted.away, &of.sorted.migrate})
+            for (const auto& [id, record] : *set) {
+                if (runs_this_version(*record)) continue;
+                ++outdated;
+                replaces |=
+                    set == &of.sorted.away && model::group_update(*record->job, *in_.job, of.group.name()) ==
+                                                  model::GroupUpdate::Destructive;
+            }
+        rollout_.include(of.group, std::min(of.group.count(), outdated),
+                         rollout_.canaries(of.group, replaces));
     }
 
     // Returns how many missing replicas the deployment does not wait for: those that a drain has left without

@@ -8,6 +8,7 @@
 #include "model/node_faults.h"
 #include "model/status.h"
 #include "server-lite/scheduler/reconcile/reconcile.h"
+#include "server-lite/serving/device_faults.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
@@ -27,14 +28,9 @@ int64_t failed_at(const model::Allocation& alloc) {
 // A delay cannot help after a device's fault. It applies again to a program that keeps causing faults.
 bool skips_delay(const model::Allocation& alloc, int64_t failed) {
     const auto is_recent = [&](const auto& event) { return failed - event.reschedule_time() < kHour; };
-    const auto is_fault = [](const auto& event) {
-        return event.details().contains(model::kDeviceFaultDetail);
-    };
     return !model::ended_by_interruption(alloc) &&
            std::ranges::count_if(alloc.reschedule_tracker().events(), is_recent) < kEventsKept &&
-           std::ranges::any_of(alloc.task_states(), [&](const auto& task) {
-               return std::ranges::any_of(task.second.events(), is_fault);
-           });
+           lost_its_device(alloc);
 }
 
 // Events written before their delays were kept count as first ones.

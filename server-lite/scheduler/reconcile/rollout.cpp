@@ -4,6 +4,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/serving/canaries.h"
+#include "server-lite/serving/device_faults.h"
 
 namespace drover::server {
 namespace {
@@ -18,6 +19,16 @@ bool is_auto_revert(const State& state, const model::Job& job, const model::Depl
     return std::ranges::any_of(state.job_versions(job.namespace_(), job.id()), [&](const JobPtr& version) {
         return version->stable() && !model::spec_changed(*version, job);
     });
+}
+
+model::DeploymentState new_part(const model::TaskGroup& group, int64_t total, int64_t canaries) {
+    model::DeploymentState part;
+    part.set_auto_revert(group.update().auto_revert());
+    part.set_auto_promote(group.update().auto_promote());
+    part.set_progress_deadline(group.update().progress_deadline());
+    part.set_desired_total(total);
+    part.set_desired_canaries(canaries);
+    return part;
 }
 
 }  // namespace
@@ -86,12 +97,13 @@ const model::DeploymentState* Rollout::part_of(const std::string& group) const {
 bool Rollout::judges(const model::Allocation& alloc) const {
     if (!deployment_ || alloc.deployment_id() != deployment_->id() || alloc.deployment_status().healthy())
         return false;
+    if (lost_its_device(alloc)) return false;
     // No verdict follows if its client stopped it, or if it failed just as it joined the deployment.
     const auto* group = model::find_group(*job_, alloc.task_group());
     const bool gets_verdict = alloc.deployment_status().has_healthy() ||
                               alloc.end_cause() == model::END_NONE ||
                               (group && group->update().health_check() == "manual");
-    return failed() || (active() && gets_verdict && !alloc.desired_transition().reschedule());
+    return gets_verdict && (failed() || (active() && !alloc.desired_transition().reschedule()));
 }
 
 bool Rollout::tries(const model::Allocation& alloc) const {
@@ -180,12 +192,11 @@ void Rollout::want(const model::TaskGroup& group, int64_t total, uint64_t update
             std::string(begun.is_multiregion() ? model::kDeploymentPending : model::kDeploymentRunning));
         begun.set_eval_priority(eval_.priority());
     }
-    auto& state = (*out_.begun->mutable_task_groups())[group.name()];
-    state.set_auto_revert(group.update().auto_revert());
-    state.set_auto_promote(group.update().auto_promote());
-    state.set_progress_deadline(group.update().progress_deadline());
-    state.set_desired_total(total);
-    state.set_desired_canaries(canaries);
+    (*out_.begun->mutable_task_groups())[group.name()] = new_part(group, total, canaries);
+}
+
+void Rollout::include(const model::TaskGroup& group, int64_t total, int64_t canaries) {
+    if (rolls(group) && total > 0) included_[group.name()] = new_part(group, total, canaries);
 }
 
 DeploymentPlan Rollout::finish(bool complete) {
@@ -198,6 +209,7 @@ DeploymentPlan Rollout::finish(bool complete) {
                 "Deployment is complete but waiting for peer region");
     } else if (out_.begun) {
         out_.id = out_.begun->id();
+        out_.begun->mutable_task_groups()->insert(included_.begin(), included_.end());
         out_.begun->set_status_description(out_.begun->is_multiregion() ? "Deployment is pending peer region"
                                                                         : running_description(*out_.begun));
     }

@@ -42,7 +42,7 @@ class Rollout {
     bool held() const;         // paused, failed, or awaits its turn
     bool awaits_turn() const;  // among several regions
     // Whether it is for the deployment to say what becomes of an allocation that failed. One that was healthy
-    // before has passed: it is replaced like any other.
+    // before has passed: it is replaced like any other, and so is one that has lost its device.
     bool judges(const model::Allocation& alloc) const;
     // Whether it is a canary of the rollout that is under way. Any other that nobody has promoted is not
     // needed.
@@ -69,6 +69,9 @@ class Rollout {
     // group has or had.
     void want(const model::TaskGroup& group, int64_t total, uint64_t updated, const AllocSet& allocs,
               int64_t canaries = 0);
+    // Gives the group a part if another group begins a deployment. That deployment waits for this group too,
+    // and only a part has its health counted, its next steps evaluated and a deadline.
+    void include(const model::TaskGroup& group, int64_t total, int64_t canaries);
     // `complete`: nothing is left to do for any group.
     DeploymentPlan finish(bool complete);
 
@@ -83,6 +86,7 @@ class Rollout {
     Seeded& seeded_;
     DeploymentPlan out_;
     std::set<std::string> waiting_;  // groups
+    std::map<std::string, model::DeploymentState> included_;
 };
 
 }  // namespace drover::server
