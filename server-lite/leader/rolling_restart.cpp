@@ -78,6 +78,14 @@ void RollingRestart::begin(const State& /*state*/) {
     term_.post([this] { resume(); });
 }
 
+// An allocation that a node reports after a restore can bring the time of a restart with it.
+void RollingRestart::changed(const Effects& effects) {
+    const auto is_adopted_restart = [&](const AllocPtr& record) {
+        return record->brief.create_index < effects.state->restored && restart_time(*record) != 0;
+    };
+    if (std::ranges::any_of(effects.placed, is_adopted_restart)) term_.post([this] { resume(); });
+}
+
 void RollingRestart::resume() {
     const auto state = replica_.store.snapshot();
     state->jobs.each([&](std::string_view, const JobPtr& job) {

@@ -22,6 +22,7 @@ class RollingRestart final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;
+    void changed(const Effects& effects) override;
     using Done = std::function<void(Result<cluster::TakeTurnResponse>)>;
     enum class Cause { Template, Operator };  // only a template change proceeds at its deadline
     // `waited` is how long the caller has been asking, if it knows.

@@ -288,7 +288,8 @@ class Reconciler {
             fresh = group.max_concurrent();
         }
         for (int64_t i = 0; i < fresh; ++i)
-            out_.place.push_back(addition({names.next(), &group, nullptr, std::nullopt, false}));
+            out_.place.push_back(following_failed_gang(
+                addition({names.next(), &group, nullptr, std::nullopt, false}), allocs));
         desired.set_place(desired.place() + static_cast<uint64_t>(fresh));
 
         if (tried == 0 && !destructive.empty())
@@ -343,6 +344,17 @@ class Reconciler {
         const bool is_unproven = in_.eval.triggered_by() == model::kTriggerScaling && rolls(*wish.group) &&
                                  fallback_.is_unproven(wish.group->name());
         return is_unproven ? fallback_.downgrade(std::move(wish)) : fallback_.resolve(std::move(wish));
+    }
+
+    // A version without the gang takes over the disks of its members, if it replaces one that has failed.
+    PlaceWish following_failed_gang(PlaceWish wish, const AllocSet& allocs) const {
+        if (!wish.earlier) return wish;
+        for (const auto& [id, record] : allocs)
+            if (record->brief.name == wish.name && !is_leftover(*record, *in_.job) &&
+                detail::is_former_gang_member(*wish.earlier, *record) &&
+                (!wish.previous || wish.previous->brief.create_index < record->brief.create_index))
+                wish.previous = record;
+        return wish;
     }
 
     // Returns the count up to which allocations without a predecessor are placed now.

@@ -422,9 +422,12 @@ void Client::request_restart(const std::string& id, int64_t since) {
         request_restart(id, since);
     };
     const auto answered = [this, id, since, is_running, again](const cluster::TakeTurnResponse& response) {
+        auto& attempt = ledger.attempts.at(id);
+        if (std::exchange(attempt.restart_held_for, response.reason()) != response.reason() &&
+            !response.reason().empty())
+            ledger.note(fmt::format("  {} must not restart: {}", describe(attempt), response.reason()));
         if (!response.held_by().empty() || !is_running()) return after(2 * kSecond, again);
         memory_.restarts_due.erase(id);
-        auto& attempt = runners.at(id)->attempt;
         const auto state = servers_.state();
         auto job = state ? state->job(namespace_of(attempt.job_id), attempt.job_id) : nullptr;
         // An edit can follow the grant in the log, and still precede its response.

@@ -226,6 +226,12 @@ void GpuChecks::check_people(const Unit& placed) {
 }
 
 void GpuChecks::note_passed_over(const GpuView& after, const Unit& placed) {
+    // System jobs are scheduled beside the queue. One can take the guarantee that covered this decision.
+    const auto is_simultaneous_system_job = [&](const Unit& unit) {
+        return unit.kind == Unit::Kind::System && unit.team() == placed.team() &&
+               unit.placed_at > change_at_ - kDecisionMaxNs;
+    };
+    if (std::ranges::any_of(after.units, is_simultaneous_system_job)) return;
     for (const auto& entry : history_.back().waiters) {
         const auto can_claim = [&](const GpuView& view) {
             const auto found = view.waiters.find(entry.first);

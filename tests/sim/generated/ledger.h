@@ -53,6 +53,7 @@ struct Attempt {
     int64_t reported_at = 0;  // when the servers stored its end
     int64_t taken_at = 0;     // when an update, a drain or a rolling restart last took it out of service
     int64_t restart_began_at = 0;
+    std::string restart_held_for;  // the latest reason
     int64_t requeued_at = 0;  // when a shutdown last requeued it in place
     bool shut_down = false;   // a shutdown ended it, and its gang is to resume
     bool met_shutdown =
