@@ -157,8 +157,10 @@ Process& Ledger::start(Attempt& attempt, const std::string& task, const std::str
 void Ledger::check_overlap(const Attempt& attempt, const Attempt& other, const std::string& task) {
     const auto& [older, newer] =
         other.placed_at < attempt.placed_at ? std::tie(other, attempt) : std::tie(attempt, other);
+    // A new version without the setting asks not to wait.
     if (const auto& block = older.group().disconnect();
-        block.wait_until_lost() && &older == &other && other.runs() && !older.abandoned && task != "poststop")
+        block.wait_until_lost() && newer.group().disconnect().wait_until_lost() && &older == &other &&
+        other.runs() && !older.abandoned && task != "poststop")
         check("a requeue waits for lost_after",
               world_.unix_now() >= older.placed_at + block.lost_after() - kSecond, describe(newer));
     if (other.runs() &&
