@@ -40,6 +40,7 @@ test('allocations with failing checks do not count as running', () => {
   const Health = { Status: 'deploying', Running: 2, Starting: 1, Unhealthy: 2 };
   const counts = (health) => ['running', 'unhealthy', 'starting'].map((name) => healthCounts(health)[name]);
   assert.equal(jobHealth({ Health }), 'unhealthy');
+  assert.equal(jobHealth({ Health: { Status: 'waiting', Unknown: 1, Queued: 0 } }), 'unreachable');
   assert.deepEqual(counts(Health), [0, 2, 1]);
   assert.equal(jobHealth({ Health: { ...Health, Unhealthy: 1 } }), 'deploying');
   assert.equal(jobHealth({ Health: { Status: 'deploying', Running: 0 } }), 'deploying');

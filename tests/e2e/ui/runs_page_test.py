@@ -69,6 +69,8 @@ class Researcher(AclPageTest):
         page.see("3.6 GPUs used of 4 GPUs reserved")
         page.see("epoch 1", "slow disk", within=".evidence")
         self.audit("run")
+        page.click("Stop")
+        page.see("This cancels the run of ann", within="dialog")
         self.visit("/ui/runs").click("typo-", "table[aria-label=Runs] a")
         page.see("exited with code 2", "no such file", within=".diagnosis")
         self.audit("run-failed")
@@ -76,6 +78,7 @@ class Researcher(AclPageTest):
     def test_the_team_page_shows_what_it_borrows(self) -> None:
         page = self.visit("/ui/namespaces/vision")
         page.until("the quota", lambda: page.text("table[aria-label=Quota] td").split() == ["gpu", "4", "3", "1", "8"])
+        page.see("train-", "running", "ann", "next-", "waiting", within="table[aria-label='Runs with GPUs']")
         self.audit("team")
 
     def test_the_editor_offers_only_writable_namespaces(self) -> None:

@@ -68,10 +68,11 @@ export function matcher(search) {
 }
 
 const TONES = {
-  good: 'running ready healthy successful alive passing success succeeded eligible leader',
-  busy: 'pending starting initializing reattaching deploying scheduled',
-  warn: 'blocked queued waiting degraded draining paused ineligible unknown disconnected warning backing_off held preempted interrupted',
-  bad: 'failed lost down unhealthy critical failure expired last_run_failed timed-out',
+    good: 'running ready healthy successful alive passing success succeeded eligible leader',
+    busy: 'pending starting initializing reattaching deploying scheduled',
+    warn:
+        'blocked queued waiting degraded draining paused ineligible unknown unreachable disconnected warning backing_off held preempted interrupted',
+    bad: 'failed lost down unhealthy critical failure expired last_run_failed timed-out',
 };
 const TONE_OF = new Map(Object.entries(TONES).flatMap(([tone, all]) => all.split(' ').map((word) => [word, tone])));
 export const tone = (status) => TONE_OF.get(status?.replaceAll(' ', '_')) ?? 'quiet';

@@ -8,6 +8,7 @@ const onlyQueues = ({ Running, Failed, Unknown, Unhealthy = 0 }) => Running > 0 
 export function jobHealth({ Health, Status, Type }) {
   if (Health?.Status === 'degraded' && Health.Outcome) return Health.Outcome;
   if (Health?.Status === 'degraded' && Type === 'batch' && onlyQueues(Health)) return 'running';
+  if (Health?.Status === 'waiting' && Health.Unknown > 0 && !Health.Queued) return 'unreachable';
   if (['failed', 'degraded'].includes(Health?.LastRunStatus)) return 'last run failed';
   if (Health?.Waits && ['starting', 'deploying', 'scheduled'].includes(Health.Status)) return 'waiting';
   if (Health?.Status === 'deploying' && Health.Unhealthy >= Health.Running) return 'unhealthy';

@@ -342,6 +342,10 @@ function Buttons({ job, outcome }) {
           need="submit-job|deregister-job"
           namespace={job.Namespace}
           ask={`Stop ${job.ID}?`}
+          fields={
+            isRun(job) &&
+            !hasEnded(job) && <p>This cancels {job.Submitter ? <b>the run of {job.Submitter}</b> : 'the run'}, and ends its tasks.</p>
+          }
           run={() => remove(pathOf(job))}
           done="Stopped."
         >

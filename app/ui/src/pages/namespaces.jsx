@@ -9,6 +9,7 @@ import { collection } from '../parts/collection.jsx';
 import { Field, PairsField, parsePairs } from '../parts/form.jsx';
 import { QuotaCard } from '../parts/quota.jsx';
 import { JobTable } from './jobs.jsx';
+import { GpuRuns } from './runs.jsx';
 
 function NamespaceJobs({ name }) {
   const query = useJobs(v1`jobs?namespace=${name}`, (event) => event.Namespace === name);
@@ -40,6 +41,7 @@ function Details({ of }) {
         }}
       />
       {of.Quota && <QuotaCard name={of.Quota} />}
+      {can('list-jobs|read-job', of.Name) && <GpuRuns namespace={of.Name} />}
       {can('list-jobs|read-job', of.Name) && <NamespaceJobs name={of.Name} />}
       <Card title="Metadata">
         <Pairs of={of.Meta} />

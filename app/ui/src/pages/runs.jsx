@@ -17,7 +17,7 @@ const elapsed = ({ StartTime, FinishTime }) => (StartTime ? (moment(FinishTime) 
 const keyOf = (run) => `${run.JobID}@${run.Namespace}`;
 
 const COLUMNS = [
-  { name: 'Run', by: (run) => run.JobID, width: '22%' },
+  { name: 'Run', by: (run) => run.JobID, width: '27%' },
   { name: 'Status', by: (run) => run.Status, cell: (run) => <Status of={run.Status} />, width: '125px' },
   { name: 'Indexes', cell: countsText },
   { name: 'GPUs', by: (run) => run.GPUs, cell: (run) => (run.GPUs ? number(run.GPUs) : '–'), width: '70px' },
@@ -26,6 +26,23 @@ const COLUMNS = [
   { name: 'Namespace', by: (run) => run.Namespace, width: '110px' },
   { name: 'Submitted', by: (run) => moment(run.SubmitTime), cell: (run) => <Ago time={run.SubmitTime} />, width: '105px' },
 ];
+
+const columnsWithout = (...names) => COLUMNS.filter(({ name }) => !names.includes(name));
+const OWN_COLUMNS = columnsWithout('Submitter');
+const TEAM_COLUMNS = columnsWithout('Namespace', 'Indexes');
+
+// Shows who holds a team's GPUs, and who waits for some.
+export function GpuRuns({ namespace }) {
+  const query = usePolled(v1`runs?namespace=${namespace}&unfinished=true&per_page=${RUNS_LISTED}`);
+  const runs = (query.data ?? []).filter((run) => run.GPUs > 0 && !run.Ended);
+  return (
+    runs.length > 0 && (
+      <Card title="Runs with GPUs" kind="flush">
+        <Table label="Runs with GPUs" columns={TEAM_COLUMNS} rows={runs} href={(run) => to.job(run.JobID, run.Namespace)} order="Status" />
+      </Card>
+    )
+  );
+}
 
 export function Runs() {
   const [scope, setScope] = useParam('of', SCOPES[0]);
@@ -57,7 +74,7 @@ export function Runs() {
         {() => (
           <Table
             label="Runs"
-            columns={COLUMNS}
+            columns={mine ? OWN_COLUMNS : COLUMNS}
             rows={runs.filter(found)}
             href={(run) => (run.Archived ? to.record : to.job)(run.JobID, run.Namespace)}
             order="-Submitted"

@@ -30,11 +30,14 @@ async function readTail(id, task, types, abort) {
 export function LogTail({ alloc, task, types = ['stderr', 'stdout'], time }) {
   const [query, setQuery] = useState({});
   const box = useRef();
+  const isUnreachable = alloc.ClientStatus === 'unknown';
   useWork(
-    (abort) =>
+    async (abort) =>
+      isUnreachable ||
       readTail(alloc.ID, task, types, abort).then(
         (data) => setQuery({ data }),
-        (error) => abort.aborted || setQuery({ error }),
+        // What has been read stays, since a node may be gone for a while before its allocations show that.
+        (error) => abort.aborted || setQuery((old) => (old.data?.text ? { ...old, isStale: true } : { error })),
       ),
     [alloc.ModifyIndex, time],
   );
@@ -48,17 +51,20 @@ export function LogTail({ alloc, task, types = ['stderr', 'stdout'], time }) {
         <h3>End of {type}</h3>
         <a href={`${to.alloc(alloc.ID)}/logs?${new URLSearchParams({ task, type })}`}>Full log</a>
       </header>
-      <Loaded query={query} what="the log">
-        {({ text }) =>
-          text ? (
-            <pre class="tail" tabIndex={0} ref={box}>
-              {text}
-            </pre>
-          ) : (
-            <p class="dim">The task has written no output{types.length === 1 && ' here'}.</p>
-          )
-        }
-      </Loaded>
+      {(isUnreachable || query.isStale) && <p class="dim">New output cannot be read until the node answers.</p>}
+      {(!isUnreachable || query.data) && (
+        <Loaded query={query} what="the log">
+          {({ text }) =>
+            text ? (
+              <pre class="tail" tabIndex={0} ref={box}>
+                {text}
+              </pre>
+            ) : (
+              <p class="dim">The task has written no output{types.length === 1 && ' here'}.</p>
+            )
+          }
+        </Loaded>
+      )}
     </div>
   );
 }

@@ -23,8 +23,15 @@ export default function GpuGraph({ job }) {
     // One point would draw no line.
     setSamples((old) => [...(old.length ? old.slice(1 - SAMPLES_MAX) : [{ at: at - 1, used }]), { at, used }]);
   }, [data]);
-  if (!samples.length) return null;
+  if (!samples.length || !held.length) return null;
   return (
-    <Graph title="GPU use" samples={samples} field="used" given={sum(held, ({ share }) => share)} text={gpuText} colour="job-0" />
+    <Graph
+      title="GPU use since you opened this page"
+      samples={samples}
+      field="used"
+      given={sum(held, ({ share }) => share)}
+      text={gpuText}
+      colour="job-0"
+    />
   );
 }

@@ -16,7 +16,7 @@ const amount = (name, field) => ({
 });
 const COLUMNS = [
   { name: 'Resource', by: (row) => row.resource },
-  amount('Used', 'used'),
+  amount('Reserved', 'used'),
   amount('Guaranteed', 'guaranteed'),
   amount('Borrowed', 'borrowed'),
   amount('Limit', 'limit'),

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { useCan } from '../data/access.js';
 import { put, v1 } from '../data/api.js';
 import { ofJob, useQuery } from '../data/live.js';
-import { duration, entries, longDuration, moment } from '../data/model.js';
+import { duration, entries, isActive, longDuration, moment } from '../data/model.js';
 import { commandOf, timeLeft } from '../data/summaries.js';
 import { Action } from './action.jsx';
 import { AllocLink, Card, Facts, Status, clock, lazy } from './basics.jsx';
@@ -44,7 +44,7 @@ export const countsText = (run) =>
     .map(([status, count]) => `${count} ${status}`)
     .join(', ');
 
-export function RunOutcome({ run, facts }) {
+export function RunOutcome({ run, facts, status = run.Status }) {
   clock.use();
   const indexes = run.Indexes ?? [];
   const usage = run.Usage ?? {};
@@ -54,7 +54,7 @@ export function RunOutcome({ run, facts }) {
     <>
       <Facts
         of={{
-          [run.Ended ? 'Outcome' : 'Progress']: <Status of={run.Status} />,
+          [run.Ended ? 'Outcome' : 'Progress']: <Status of={status} />,
           'Exit code': exitCode(run),
           'Run time': run.StartTime && longDuration(Math.max(0, (moment(run.FinishTime) || Date.now()) - moment(run.StartTime))),
           'Time left': left !== null && `${longDuration(left)} of ${limit}`,
@@ -84,7 +84,7 @@ export const GpuMeans = ({ run }) =>
 
 const mainTask = (group) => group.Tasks.find((task) => !task.Lifecycle) ?? group.Tasks[0];
 
-// Shows both logs of one index. `explained` is the allocation whose log the page shows already.
+// Shows both logs of one index. `explained` is the allocation whose stderr the page shows already.
 function RunOutput({ job, run, allocs, explained }) {
   const [picked, pick] = useState();
   const now = clock.use();
@@ -97,7 +97,8 @@ function RunOutput({ job, run, allocs, explained }) {
     started.find(({ Status }) => Status === 'running') ??
     started.find(({ Status }) => Status === 'failed') ??
     started[0];
-  if (!index || (started.length === 1 && index.AllocID === explained)) return null;
+  if (!index) return null;
+  const types = started.length === 1 && index.AllocID === explained ? ['stdout'] : ['stdout', 'stderr'];
   const task = taskOf(index);
   const file = task.Init?.Output || task.LogConfig?.Output;
   const chooser = started.length > 1 && (
@@ -117,7 +118,7 @@ function RunOutput({ job, run, allocs, explained }) {
         </p>
       )}
       <div class="evidence">
-        {['stdout', 'stderr'].map((type) => (
+        {types.map((type) => (
           <LogTail
             key={`${index.AllocID} ${type}`}
             alloc={byId.get(index.AllocID)}
@@ -148,6 +149,9 @@ export function RunCards({ job, allocs, explained, children }) {
   ];
   const task = mainTask(job.TaskGroups[0]);
   const command = commandOf(task);
+  const live = allocs.filter((alloc) => isActive(alloc) && !alloc.NextAllocation);
+  const isUnreachable = run?.Status === 'running' && live.length > 0 && live.every((alloc) => alloc.ClientStatus === 'unknown');
+  const devices = task.Resources?.Devices?.map(({ Name, Count }) => `${Count ?? 1} × ${Name}`).join(', ');
   return (
     <>
       {run && (
@@ -157,11 +161,15 @@ export function RunCards({ job, allocs, explained, children }) {
               {command}
             </pre>
           )}
-          <RunOutcome run={run} facts={{ Image: task.Config?.image, Directory: task.Config?.work_dir }} />
+          <RunOutcome
+            run={run}
+            status={isUnreachable ? 'unreachable' : run.Status}
+            facts={{ Devices: devices || null, Image: task.Config?.image, Directory: task.Config?.work_dir }}
+          />
         </Card>
       )}
       {children}
-      {run?.GPUs > 0 && run.Counts.running > 0 && <GpuGraph job={job} />}
+      {run?.GPUs > 0 && run.Counts.running > 0 && !isUnreachable && <GpuGraph job={job} />}
       {run && readsLogs && <RunOutput job={job} run={run} allocs={allocs} explained={explained} />}
       {run && <GpuMeans run={run} />}
     </>
