@@ -6,6 +6,8 @@
 #include "base/clock.h"
 #include "cli/output/show.h"
 #include "cli/testing/fake_agent.h"
+#include "proto/cluster/queue.pb.h"
+#include "proto/cluster/runs.pb.h"
 #include "proto/cluster/scaling.pb.h"
 
 namespace drover::cli {
@@ -140,6 +142,119 @@ TEST_F(StatusTest, AJobsNextRescheduleOfEachGroup) {
     shows(output({"job", "status", "j"}),
           "\nFuture Rescheduling Attempts\nTask Group  Eval ID   Eval Time\n"
           "g           20000000  2m from now\n\nAllocations\n");
+}
+
+std::string terminal_screen(const std::vector<std::string>& line, int expected_code = 0) {
+    testing::Console console;
+    console.streams.out_is_terminal = console.streams.err_is_terminal = true;
+    console.streams.columns = [] { return size_t{80}; };
+    EXPECT_EQ(run_command_line(line, console.streams), expected_code) << console.both;
+    return console.both;
+}
+
+// Version 1 of a service has failed, and version 2 is rolling it back.
+class RollbackTest : public testing::FakeAgent {
+ protected:
+    void SetUp() override {
+        FakeAgent::SetUp();
+        cluster::JobListResponse list;
+        auto& stub = *list.add_jobs();
+        stub.set_id("web");
+        stub.mutable_health()->set_status("deploying");
+        stub.mutable_health()->set_desired(2);
+        stub.mutable_health()->set_running(2);
+        for (const char* method : {"Job.List", "Job.ListWithHealth"})
+            answer<cluster::ListRequest>(method, list);
+        cluster::JobGetResponse job;
+        job.mutable_job()->set_id("web");
+        job.mutable_job()->set_type("service");
+        job.mutable_job()->set_version(2);
+        answer<cluster::JobGetRequest>("Job.Get", job);
+        cluster::JobSummaryResponse summary;
+        summary.mutable_summary()->set_job_id("web");
+        answer<cluster::JobGetRequest>("Job.Summary", summary);
+        answer<cluster::JobGetRequest>("Job.Evaluations", cluster::EvalListResponse());
+
+        cluster::DeploymentGetResponse latest;
+        latest.mutable_deployment()->set_id(kId);
+        latest.mutable_deployment()->set_status("running");
+        latest.mutable_deployment()->set_job_version(2);
+        (*latest.mutable_deployment()->mutable_task_groups())["g"].set_desired_total(2);
+        answer<cluster::JobGetRequest>("Job.LatestDeployment", latest);
+        cluster::DeploymentListResponse deployments;
+        auto& failed = *deployments.add_deployments();
+        failed.set_job_version(1);
+        failed.set_status("failed");
+        failed.set_status_description("Failed - rolling back");
+        (*failed.mutable_task_groups())["g"].set_auto_revert(true);
+        *deployments.add_deployments() = latest.deployment();
+        deployments.mutable_deployments(1)->set_create_index(9);
+        answer<cluster::JobAllocationsRequest>("Job.Deployments", deployments);
+
+        cluster::AllocListResponse allocs;
+        auto& alloc = *allocs.add_allocs();
+        alloc.set_id(kId);
+        alloc.set_job_version(1);
+        auto& task = (*alloc.mutable_task_states())["server"];
+        task.add_events()->set_type("Terminated");
+        task.mutable_events(0)->set_display_message("Exit Code: 3");
+        task.add_events()->set_type("Not Restarting");
+        answer<cluster::JobAllocationsRequest>("Job.Allocations", allocs);
+    }
+};
+
+TEST_F(RollbackTest, ATerminalShowsTheHealthyReplicasAndTheCause) {
+    const auto screen = terminal_screen({"job", "status", "web"});
+    shows(screen, "web: deploying (2/2 running; 0/2 of version 2 healthy)\n");
+    shows(screen,
+          "Failed - rolling back\nIts task \"server\" reported: Terminated: Exit Code: 3\n"
+          "For details: drover alloc status c91e127f\n");
+    EXPECT_FALSE(output({"job", "status", "web"}).contains("rolling back"));
+}
+
+TEST_F(RollbackTest, TheHistoryOnATerminalNamesTheRollback) {
+    cluster::JobVersionsResponse versions;
+    for (const uint64_t version : {2U, 1U}) versions.add_versions()->set_version(version);
+    answer<cluster::JobVersionsRequest>("Job.Versions", versions);
+    const auto screen = terminal_screen({"job", "history", "web"});
+    shows(screen, "= running (an automatic rollback)\n");
+    shows(screen, "= Failed\n");
+    EXPECT_FALSE(output({"job", "history", "web"}).contains("Deployment"));
+}
+
+TEST_F(StatusTest, ATerminalSaysWhyEachRunWaits) {
+    cluster::RunListResponse runs;
+    for (const char* id : {"first", "second"}) runs.add_runs()->set_job_id(id);
+    (*runs.mutable_runs(0)->mutable_counts())["waiting"] = 1;
+    answer<cluster::RunListRequest>("Runs.List", runs);
+    cluster::QueueResponse response;
+    response.mutable_queue()->set_length(3);
+    auto& queued = *response.mutable_queue()->add_jobs();
+    queued.set_job_id("first");
+    queued.set_position(2);
+    queued.set_description("its quota is used up");
+    answer<cluster::QueueRequest>("Queue.List", response);
+    shows(terminal_screen({"runs"}),
+          "\n    Position 2 of 3 in the batch queue; its quota is used up\nsecond");
+    EXPECT_FALSE(output({"runs"}).contains("Position"));
+}
+
+TEST_F(StatusTest, AMistakeInTheArgumentsShowsExamplesOnATerminal) {
+    shows(terminal_screen({"job", "scale", "web", "g=3"}, 1),
+          "\nUsage: drover job scale [options] <job> [<group>] <count>\n\nExamples:\n"
+          "  # Run three instances\n  drover job scale web 3\n");
+    shows(terminal_screen({"quota", "status"}, 1), "run `drover quota list`");
+    shows(terminal_screen({"job", "run", "-f", "web.hcl"}, 1), "Unknown flag -f\n");
+}
+
+TEST_F(StatusTest, ATerminalSuggestsASimilarJob) {
+    cluster_.on<cluster::ListRequest, cluster::JobListResponse>(
+        "Job.List", [](const auto& request) -> Result<cluster::JobListResponse> {
+            cluster::JobListResponse list;
+            if (request.query().prefix().empty()) list.add_jobs()->set_id("example");
+            return list;
+        });
+    shows(terminal_screen({"job", "history", "exmaple"}, 1), "found. Did you mean \"example\"?\n");
 }
 
 TEST(PlacementFailures, TellWhatWasAskedForAndWhatTheNodesHave) {

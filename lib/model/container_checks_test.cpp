@@ -79,6 +79,20 @@ TEST(ContainerChecks, WarnsOfAPortThatNoTaskPublishes) {
     EXPECT_THAT(port_warnings(group), ElementsAre());
 }
 
+TEST(ContainerChecks, WarnsOfAVolumeNameThatIsAPath) {
+    const auto warnings_of = [](const std::string& config, const std::string& template_path = "local/a") {
+        Job job;
+        auto& group = *job.add_task_groups() = container_group(R"("ports": ["http"], )" + config);
+        group.mutable_tasks(0)->add_templates()->set_dest_path(template_path);
+        return job_warnings(job);
+    };
+    const std::string volume = R"("volumes": ["pgdata:/data"])";
+    EXPECT_THAT(warnings_of(volume), ElementsAre(HasSubstr(R"("pgdata" is no named volume)")));
+    EXPECT_THAT(warnings_of(volume, "pgdata/seed.sql"), ElementsAre());
+    EXPECT_THAT(warnings_of(volume + R"(, "volume_driver": "local")"), ElementsAre());
+    EXPECT_THAT(warnings_of(R"("volumes": ["local:/a", "/srv:/b", "${x}:/c"])"), ElementsAre());
+}
+
 TEST(ContainerChecks, WarnsOfHabitsThatMeanSomethingElseHere) {
     const auto warnings_of = [](const TaskGroup& group) {
         Job job;

@@ -285,12 +285,29 @@ bool uses_connect(const TaskGroup& group) {
     return std::ranges::any_of(group.services(), &Service::has_connect);
 }
 
+// Returns true if the source of a container's volume is in a directory that every task has.
+bool is_task_directory(const std::string& volume) {
+    static const RE2 kPattern(R"(^(\./)?(local|secrets|tmp)[/:])");
+    return RE2::PartialMatch(volume, kPattern);
+}
+
+// Returns true if a template or an artifact writes to this entry of the task's directory.
+bool fills(const Task& task, const std::string& name) {
+    const auto is_inside = [&](std::string_view path) {
+        if (path.starts_with("./")) path.remove_prefix(2);
+        return path.substr(0, path.find('/')) == name;
+    };
+    return std::ranges::any_of(task.templates(), is_inside, &Template::dest_path) ||
+           std::ranges::any_of(task.artifacts(), is_inside, &TaskArtifact::relative_dest);
+}
+
 // Warns of habits from Docker and Compose that are valid here, but mean something else.
 void warn_task(const TaskGroup& group, const Task& task, std::vector<std::string>& out) {
     const auto add = [&](const std::string& text) {
         out.push_back(fmt::format("group {:?}: task {:?}: {}", group.name(), task.name(), text));
     };
     static const RE2 kUnquotedName(R"(\$\{(\w+)\})"), kEnvField(R"(\{\{-?\s*\.Env\.(\w+))");
+    static const RE2 kVolumeName(R"(^([a-zA-Z0-9][\w.-]*):/)");
     std::string name;
     if (RE2::FullMatch(task.driver(), kUnquotedName, &name))
         add(fmt::format("the driver's name needs quotes: write driver = {:?}", name));
@@ -299,14 +316,21 @@ void warn_task(const TaskGroup& group, const Task& task, std::vector<std::string
             RE2::PartialMatch(file.embedded_tmpl(), kEnvField, &name))
             add(fmt::format("in the template for {:?}, .Env.{} has no value: write env {:?}",
                             file.dest_path(), name, name));
+    if (takes_docker_config(task.driver()) && config_values(task.config(), "volume_driver").empty())
+        for (const auto* volume : config_values(task.config(), "volumes"))
+            if (const auto& text = volume->string_value();
+                RE2::PartialMatch(text, kVolumeName, &name) && !is_task_directory(text) && !fills(task, name))
+                add(
+                    fmt::format("{:?} is no named volume, but an empty directory that is deleted with the "
+                                "allocation. To keep its data, use a host volume, or add volume_driver = "
+                                "\"local\" to the config",
+                                name));
     // Only an artifact, a template or a payload can put files there before the task starts.
     const bool starts_empty =
         task.artifacts().empty() && task.templates().empty() && !task.has_dispatch_payload();
     if (!starts_empty || !takes_docker_config(task.driver())) return;
-    static const RE2 kDotPath(R"(^\./)"), kTaskPath(R"(^\./(local|secrets)[/:])");
     for (const auto* volume : config_values(task.config(), "volumes"))
-        if (const auto& text = volume->string_value();
-            RE2::PartialMatch(text, kDotPath) && !RE2::PartialMatch(text, kTaskPath))
+        if (const auto& text = volume->string_value(); text.starts_with("./") && !is_task_directory(text))
             add(fmt::format(
                 "the source of volume {:?} is an empty directory on the node, and not beside the job "
                 "file. Send files with a template or artifact block, or keep data in a host volume",

@@ -57,12 +57,14 @@ JobBlocker diagnose_evaluation(const model::Evaluation& eval) {
     return {JobBlocker::Cause::Placement, summary_line(join(groups, ". ")), eval.create_time()};
 }
 
-// The scheduler does not look at such nodes, although they may be the only ones that meet the constraints.
+// The scheduler does not look at such nodes, although they may be the only ones that meet the constraints, or
+// that have room for a service. A batch job that waits for full nodes has its place in the queue.
 std::string unavailable_nodes_note(const State& state, const model::Job& job, const model::Evaluation& eval) {
     const auto excluded = std::ranges::find_if(job.task_groups(), [&](const model::TaskGroup& group) {
         const auto failed = eval.failed_tg_allocs().find(group.name());
-        return failed != eval.failed_tg_allocs().end() && failed->second.nodes_filtered() > 0 &&
-               failed->second.nodes_exhausted() == 0;
+        if (failed == eval.failed_tg_allocs().end()) return false;
+        return job.type() == model::kJobTypeService ||
+               (failed->second.nodes_filtered() > 0 && failed->second.nodes_exhausted() == 0);
     });
     if (excluded == job.task_groups().end()) return "";
     GroupFeasibility feasibility(job, *excluded, &state);

@@ -75,6 +75,9 @@ AllocFailure diagnose_alloc(const AllocRecord& record) {
     else if (model::stop_reason(alloc) == model::STOP_NODE_LOST)
         found.description = fmt::format("Allocation {:.8} was lost, because node {:?} went down", alloc.id(),
                                         alloc.node_name());
+    else if (alloc.client_status() == model::kAllocClientUnknown)
+        found.description +=
+            fmt::format(": node {:?} is unreachable, and may still be running it", alloc.node_name());
     else if (!alloc.client_description().empty())
         found.description += ": " + alloc.client_description();
     const bool crashed = stopped_while_crashing(record);

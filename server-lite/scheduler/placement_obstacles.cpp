@@ -49,6 +49,10 @@ std::string placement_obstacles(const model::AllocationMetric& metric) {
                     "{} is {}. Bring that node back, or give up the data with `drover volume claim delete`",
                     shortage.what(), found);
     if (!reasons.empty()) return join(reasons, "; ");
+    for (const auto& shortage : metric.shortages())
+        if (metric.nodes_evaluated() == 0 && shortage.what().starts_with("datacenter "))
+            return fmt::format("no eligible node is available in {}, only in {}", shortage.what(),
+                               fmt::join(shortage.found(), ", "));
     return metric.nodes_evaluated() == 0 ? "no eligible node is available" : "not enough capacity";
 }
 

@@ -97,7 +97,8 @@ std::string first_steps(const AgentConfig& config, bool hides_log) {
         fmt::format("{}://{}", config.tls().http() ? "https" : "http", config.advertise().http());
     const bool is_default = address == "http://127.0.0.1:4646";
     return fmt::format(
-        "{}==> The web UI is at {}/ui\n==> To run a web server, type in another terminal:\n\n{}"
+        "{}==> Containers may mount host paths here, which a cluster refuses by default\n"
+        "==> The web UI is at {}/ui\n==> To run a web server, type in another terminal:\n\n{}"
         "    drover job init\n    drover job run example.nomad.hcl\n",
         hides_log ? "==> Only warnings and errors are shown; -log-level debug shows everything\n" : "",
         address, is_default ? "" : fmt::format("    export DROVER_ADDR={}\n", address));

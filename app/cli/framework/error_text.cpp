@@ -61,6 +61,14 @@ constexpr NextStep kNextSteps[] = {
     {ErrorOrigin::Agent, "invalid eval ID", "To list the evaluations, run `drover eval list`."},
     {ErrorOrigin::Local, "matched no deployments$", "To list the deployments, run `drover deployment list`."},
     {ErrorOrigin::Agent, "invalid deployment ID", "To list the deployments, run `drover deployment list`."},
+    {ErrorOrigin::Local, "^This command takes one argument: <job( id)?>$",
+     "To list the jobs, run `drover job status`."},
+    {ErrorOrigin::Local, "^This command takes one argument: <node>$",
+     "To list the nodes, run `drover node status`."},
+    {ErrorOrigin::Local, "^This command takes one argument: <quota>$",
+     "To list the quotas, run `drover quota list`."},
+    {ErrorOrigin::Local, "^This command takes one argument: <namespace>$",
+     "To list the namespaces, run `drover namespace list`."},
     {ErrorOrigin::Local, "^Cannot read the job file .*No such file",
      "Give the path of a job file, such as example.nomad.hcl, which `drover job init` writes."},
     {ErrorOrigin::Local, "Missing newline after argument",
@@ -71,6 +79,13 @@ constexpr NextStep kNextSteps[] = {
      "cpu is in MHz, such as 500. For whole cores, write cores = N."},
     {ErrorOrigin::Local, R"re("(resources|config|env|template|artifact|volume_mount)" is not a block here)re",
      "In a job file, that block belongs directly in a task."},
+    {ErrorOrigin::Any,
+     R"re((?s)invalid config for driver.*"(resources|env|template|artifact|volume_mount|service)" is neither)re",
+     "That block belongs in the task, beside `config`."},
+    {ErrorOrigin::Any, "is a (service|system) job: expected a batch or sysbatch job",
+     "Such a job does not end. To wait until it is healthy, run `drover deployment status -monitor JOB`. To "
+     "stop it, run `drover job stop JOB`."},
+    {ErrorOrigin::Any, "memory is \\d MB, expected at least", "For 2 GB, write memory = 2048."},
     {ErrorOrigin::Local, R"re("(network|volume|ephemeral_disk)" is not a block here)re",
      "In a job file, that block belongs directly in a group."},
     {ErrorOrigin::Local, R"((?s)\bmemory\s*=\s*"\d+ ?[KMGkmg])", "memory is a number of MB, such as 512."},
@@ -87,13 +102,14 @@ constexpr NextStep kNextSteps[] = {
 // Advice for the causes of a job's health. Most quote a runtime, a registry or the task itself.
 constexpr std::pair<const char*, const char*> kJobProblemSteps[] = {
     {"is failing: .*connection refused",
-     "Nothing answers at the port yet. In a container, the port's `to` must be where the program listens, "
-     "and it must "
-     "listen on 0.0.0.0."},
+     "Nothing answers at the port yet. A container needs the port in its config's `ports`, and the port's "
+     "`to` must be where the program listens, on 0.0.0.0."},
     {"is failing: .*404", "Set the check's `path` to a page that the program serves."},
     {"image not found", "If you built the image, push it to a registry, or run `drover image import`."},
     {"executable file not found",
      "`command` is only the program's name or path. Its arguments belong in `args`."},
+    {R"(command "[^"]*": not found)",
+     "`command` must be a program that the task can see, without its arguments, which belong in `args`."},
     {"is expected to keep running",
      R"(Run the program in the foreground or, if it should end, set type = "batch".)"},
     {"failed to read template",

@@ -23,6 +23,8 @@ Status unknown_flag(const Command& command, std::string_view name) {
     if (command.general == General::Api)
         for (const auto& flag : general_flags()) known.emplace_back(flag.name);
     const auto completes = [&](const std::string& flag) { return flag.starts_with(name); };
+    // One letter is another tool's flag rather than the beginning of a general one, such as -force-color.
+    if (name.size() == 1) known.resize(1 + command.flags.size());
     const auto close = std::ranges::count_if(known, completes) == 1
                            ? std::optional(*std::ranges::find_if(known, completes))
                        : name.size() > 1 ? closest(name, known)  // any two letters are close

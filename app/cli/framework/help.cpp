@@ -190,6 +190,12 @@ std::string command_help(const Command& command, HelpLayout layout) {
     return out;
 }
 
+std::string short_usage(const Command& command) {
+    const auto examples = examples_help(command);
+    return fmt::format("\n{}\n{}\n", trim(fmt::format("Usage: drover {} {}", command.name, command.usage)),
+                       examples);
+}
+
 std::string general_options_help() {
     return "Options of all commands that connect to a cluster:\n" +
            flags_help(general_flags(), kGuidedHelpWidth);

@@ -20,6 +20,8 @@ std::string main_help(HelpLayout layout);
 std::string group_help(const Command& group, HelpLayout layout);
 std::string command_help(const Command& command, HelpLayout layout);
 std::string general_options_help();
+// Returns the command's usage line and examples, for a terminal after a mistake.
+std::string short_usage(const Command& command);
 
 struct CommandExample {
     std::string_view purpose;

@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "cli/framework/browser.h"
 #include "cli/framework/flags.h"
+#include "cli/framework/help.h"
 #include "cli/framework/profile.h"
 #include "cli/output/go_template.h"
 #include "proto/model/model.pb.h"
@@ -57,6 +58,7 @@ int fail_text(Invocation& in, const Error& error) {
 
 int usage_error(Invocation& in, std::string_view text) {
     in.io.error_line(text);
+    if (in.io.err_is_terminal) in.io.err(short_usage(in.command()));
     in.io.error_line(fmt::format("For additional help try 'drover {} -help'", in.command().name));
     return in.command().client_error_exit;
 }

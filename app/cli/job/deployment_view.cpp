@@ -133,6 +133,8 @@ std::string alloc_activity(const model::AllocationListStub& alloc) {
         const auto& event = *task.events().rbegin();
         if (!latest || event.time() > latest->time()) latest = &event;
     }
+    if (latest && latest->start_delay() >= kSecond)
+        return "Task restarting in " + format_duration(latest->start_delay() / kSecond * kSecond);
     if (latest) return replace_all(latest->display_message(), "\n", " ");
     if (alloc.client_status() != model::kAllocClientRunning) return alloc.client_status();
     return alloc.deployment_status().has_healthy() ? "running, but unhealthy" : "running, not yet healthy";
@@ -209,6 +211,11 @@ class LiveDeployment : public DeploymentView {
         const auto problems = deployment_problems(client_, deployment, allocs);
         if (problems.empty()) return "";
         const auto& first = problems.front();
+        // A correct program also refuses connections until it has started.
+        constexpr int64_t kUsualStartNs = 10 * kSecond;
+        if (model::deployment_active(deployment.status()) && in_.io.clock() - began_ < kUsualStartNs &&
+            first.description.contains("connection refused"))
+            return "";
         const auto* alloc = find_alloc_stub(allocs, first.alloc_id);
         const auto task = first.task.empty() && alloc ? task_failure(*alloc).task : first.task;
         // The log is read once for each problem, because its node may be slow.

@@ -75,6 +75,7 @@ std::string health_word(const model::JobListStub& job) {
     const bool only_queues = job.type() == model::kJobTypeBatch && health.status() == "degraded" &&
                              health.running() > 0 &&
                              health.failed() + health.unknown() + health.unhealthy() == 0;
+    if (health.status() == "waiting" && health.unknown() > 0 && health.queued() == 0) return "unreachable";
     return only_queues ? "running" : health.status();
 }
 

@@ -36,8 +36,11 @@ std::string policies_table(const std::vector<model::ScalingPolicy>& policies, si
 
 int job_scale(Invocation& in) {
     const auto count = parse_int(in.args.back());
-    if (!count || *count < 0)
-        return fail(in, "The count must be a non-negative integer, found {}", quoted(in.args.back()));
+    if (!count || *count < 0) {
+        const auto text =
+            fmt::format("The count must be a non-negative integer, found {}", quoted(in.args.back()));
+        return in.io.err_is_terminal ? usage_error(in, text) : fail_text(in, text);
+    }
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");

@@ -48,7 +48,7 @@ class JobStatus {
     bool fetch(const JobName& name, JobFacts& facts);
     void show_basics(const JobFacts& facts, bool has_head);
     void show_dependencies(const JobFacts& facts);
-    void show_head(const model::Job& job, const model::JobListStub& diagnosed);
+    void show_head(const JobFacts& facts, const model::JobListStub& diagnosed);
     void show_health(const model::Job& job, const model::JobHealth& health);
     void show_children(const JobFacts& facts);
     void show_summary(const JobFacts& facts);
@@ -187,32 +187,58 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
 
 // Describes the failure of the previous version, if it was set to roll back. The job looks healthy
 // afterwards.
-std::string rollback_note(api::Client& client, const model::Job& job, int64_t now) {
+std::string rollback_note(api::Client& client, const JobFacts& facts, int64_t now) {
+    const auto& job = facts.job;
     if (job.version() == 0 || job.type() != model::kJobTypeService) return "";
     const auto deployments = get_list<model::Deployment>(client, job_path(job.id(), "/deployments"),
                                                          {{"namespace", job.namespace_()}});
     if (!deployments) return "";
-    const auto reverts = [](const auto& group) { return group.second.auto_revert(); };
-    for (const auto& deployment : *deployments)
-        if (deployment.job_version() + 1 == job.version() &&
-            deployment.status() == model::kDeploymentFailed &&
-            std::ranges::any_of(deployment.task_groups(), reverts))
-            return fmt::format("Version {} failed {}: {}", deployment.job_version(),
-                               relative_time(deployment.modify_time(), now), deployment.status_description());
-    return "";
+    const auto was_reverted = [&](const model::Deployment& deployment) {
+        return deployment.job_version() + 1 == job.version() &&
+               deployment.status() == model::kDeploymentFailed &&
+               std::ranges::any_of(deployment.task_groups(),
+                                   [](const auto& group) { return group.second.auto_revert(); });
+    };
+    const auto failed = std::ranges::find_if(*deployments, was_reverted);
+    if (failed == deployments->end()) return "";
+    const auto note = fmt::format("Version {} failed {}: {}", failed->job_version(),
+                                  relative_time(failed->modify_time(), now), failed->status_description());
+    for (const auto& alloc : facts.allocs) {
+        // A rollback in place has moved the allocations on to the next version.
+        if (alloc.job_version() < failed->job_version() || alloc.create_index() > failed->modify_index())
+            continue;
+        if (const auto failure = task_failure(alloc, failed->create_time()); !failure.task.empty())
+            return fmt::format("{}\nIts task {:?} reported: {}\nFor details: drover alloc status {}", note,
+                               failure.task, failure.event, limit_id(alloc.id(), kShortId));
+    }
+    return note;
+}
+
+// Returns " (1/2)" or, during a deployment, " (2/2 running; 0/2 of version 3 healthy)".
+std::string head_counts(const model::JobHealth& health, const model::Deployment& deployment) {
+    const auto running = running_of_desired(health);
+    if (running == "-") return "";
+    if (!model::deployment_active(deployment.status())) return fmt::format(" ({})", running);
+    int64_t healthy = 0, desired = 0;
+    for (const auto& [name, group] : deployment.task_groups()) {
+        healthy += group.healthy_allocs();
+        desired += group.desired_total();
+    }
+    return fmt::format(" ({} running; {}/{} of version {} healthy)", running, healthy, desired,
+                       deployment.job_version());
 }
 
 // Begins the page on a terminal: whether the job works, why not, and where it answers.
-void JobStatus::show_head(const model::Job& job, const model::JobListStub& diagnosed) {
+void JobStatus::show_head(const JobFacts& facts, const model::JobListStub& diagnosed) {
+    const auto& job = facts.job;
     const auto& health = diagnosed.health();
     const auto say = [&](std::string_view text) { in_.io.line(wrap_text(text, 0, in_.io.width())); };
-    const auto running = running_of_desired(health);
-    in_.io.line(in_.io.bold(fmt::format("{}: {}{}", job.id(), health_word(diagnosed),
-                                        running == "-" ? "" : fmt::format(" ({})", running))));
+    in_.io.line(in_.io.bold(
+        fmt::format("{}: {}{}", job.id(), health_word(diagnosed), head_counts(health, facts.deployment))));
     if (health.running() > 0)
         if (const auto location = job_location(client_, job.namespace_(), job.id()); !location.empty())
             say("It runs " + location);
-    if (const auto note = rollback_note(client_, job, in_.io.clock()); !note.empty()) say(note);
+    if (const auto note = rollback_note(client_, facts, in_.io.clock()); !note.empty()) say(note);
     if (!health.last_run_id().empty())
         say(fmt::format("Its last run is {} ({})", health.last_run_id(), health.last_run_status()));
     if (const auto text = problems_with_advice(job_problems(health), in_.io.width()); !text.empty())
@@ -429,7 +455,7 @@ int JobStatus::show(const JobName& name) {
     const auto diagnosed =
         needs_health ? read_job_health(client_, name.namespace_name, name.id) : std::nullopt;
     const bool has_head = diagnosed && in_.io.out_is_terminal;
-    if (has_head) show_head(facts.job, *diagnosed);
+    if (has_head) show_head(facts, *diagnosed);
     show_basics(facts, has_head);
     show_dependencies(facts);
     if (!in_.on("short")) {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The smaller job verbs: stop, eval, revert, inspect, history, allocs, deployments.
+#include <set>
+
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/resolver.h"
@@ -192,6 +194,26 @@ int job_inspect(Invocation& in) {
     return print_data(in, wants_data(in) ? json : fmt::format("{{\"Job\":{}}}", json));
 }
 
+// Returns how each version's latest deployment went, as far as the servers still know.
+std::map<uint64_t, std::string> deployment_results(api::Client& client, const JobName& name) {
+    auto deployments = get_list<model::Deployment>(client, job_path(name.id, "/deployments"),
+                                                   {{"namespace", name.namespace_name}})
+                           .value_or(std::vector<model::Deployment>());
+    std::ranges::sort(deployments, {}, &model::Deployment::create_index);
+    std::map<uint64_t, std::string> results;
+    std::set<uint64_t> rollbacks;
+    for (const auto& deployment : deployments) {
+        const uint64_t version = deployment.job_version();
+        const auto& description = deployment.status_description();
+        const size_t rollback = description.find(" - rolling back");
+        if (rollback != std::string::npos) rollbacks.insert(version + 1);
+        results[version] = deployment.status() == model::kDeploymentFailed ? description.substr(0, rollback)
+                                                                           : deployment.status();
+        if (rollbacks.contains(version)) results[version] += " (an automatic rollback)";
+    }
+    return results;
+}
+
 int job_history(Invocation& in) {
     const bool diffs = in.on("p");
     const bool by_tag = in.given("diff-tag");
@@ -217,6 +239,8 @@ int job_history(Invocation& in) {
         if (by_version) return static_cast<int64_t>(job.version()) != in.number("diff-version");
         return !by_tag || job.version_tag().name() != in.text("diff-tag");
     };
+    const auto results =
+        in.io.out_is_terminal ? deployment_results(*client, *name) : std::map<uint64_t, std::string>();
     bool any = false;
     auto next_diff = versions.diffs().begin();
     for (const auto& job : versions.versions()) {
@@ -228,6 +252,7 @@ int job_history(Invocation& in) {
         KeyValues pairs = {{"Version", std::to_string(job.version())},
                            {"Stable", job.stable() ? "true" : "false"},
                            {"Submit Date", format_time(job.submit_time())}};
+        if (results.contains(job.version())) pairs.emplace_back("Deployment", results.at(job.version()));
         if (!job.submitter().empty()) pairs.emplace_back("Submitter", job.submitter());
         if (!job.version_tag().name().empty()) pairs.emplace_back("Tag Name", job.version_tag().name());
         if (const auto& about = job.version_tag().description(); !about.empty())

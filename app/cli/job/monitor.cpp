@@ -359,6 +359,7 @@ Result<std::string> monitor_deployment(Invocation& in, api::Client& client, cons
             DROVER_TRY(auto ignored, monitor_deployment(in, client, next, line_prefix));
             in.io.warn_line(fmt::format("Version {} failed. The last deployment above is its rollback.",
                                         deployment.job_version()));
+            if (live) in.io.line("For the cause: drover job status " + shell_word(deployment.job_id()));
             return deployment.status();  // the rollback's success is not this job version's
         }
         if (same) std::this_thread::sleep_for(std::chrono::milliseconds(100));

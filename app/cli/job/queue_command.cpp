@@ -126,6 +126,29 @@ std::vector<std::string> queue_explanation(api::Client& client, const model::Eva
     return lines;
 }
 
+std::vector<std::string> queue_notes(api::Client& client, const std::vector<model::Run>& runs,
+                                     int64_t now_ns) {
+    std::vector<std::string> notes(runs.size());
+    const auto waits = [](const model::Run& run) {
+        return run.counts().contains(std::string(model::kRunWaiting));
+    };
+    cluster::QueueStatus queue;
+    if (std::ranges::none_of(runs, waits) || !client.get_message("/v1/queue", queue)) return notes;
+    std::map<std::pair<std::string_view, std::string_view>, const model::QueuedJob*> queued;
+    for (const auto& job : queue.jobs()) queued[{job.namespace_(), job.job_id()}] = &job;
+    for (size_t at = 0; at < runs.size(); ++at) {
+        const auto found = queued.find({runs[at].namespace_(), runs[at].job_id()});
+        if (found == queued.end()) continue;
+        const auto& job = *found->second;
+        const auto start = job.expected_start() == 0 ? job.description()
+                                                     : "expected start: " + expected_start_text(job, now_ns);
+        notes[at] = job.position() == 0
+                        ? start
+                        : fmt::format("{}; {}", queue_place_line(job.position(), queue.length()), start);
+    }
+    return notes;
+}
+
 std::vector<Command> queue_commands() {
     return {{.name = "queue",
              .synopsis = "Shows which batch jobs and GPU services wait, why, and until when",

@@ -4,6 +4,7 @@
 #include "cli/framework/support.h"
 #include "proto/model/evaluation.pb.h"
 #include "proto/model/queue.pb.h"
+#include "proto/model/run.pb.h"
 
 namespace drover::cli {
 
@@ -18,5 +19,9 @@ std::vector<std::string> queue_explanation(api::Client& client, const std::strin
 // evaluations.
 std::vector<std::string> queue_explanation(api::Client& client, const model::Evaluation& eval,
                                            int64_t now_ns);
+
+// Returns a short explanation for each run that is in the queue, and an empty string for the others.
+std::vector<std::string> queue_notes(api::Client& client, const std::vector<model::Run>& runs,
+                                     int64_t now_ns);
 
 }  // namespace drover::cli

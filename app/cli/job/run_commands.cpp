@@ -13,6 +13,7 @@
 #include "cli/framework/resolver.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/health_view.h"
 #include "cli/job/outage.h"
 #include "cli/job/plain_error.h"
 #include "cli/job/queue_command.h"
@@ -76,6 +77,22 @@ void add_command_and_times(const Invocation& in, api::Client& client, const mode
     if (run.time_limit() > 0) pairs.emplace_back("Time Limit", format_duration(run.time_limit()));
 }
 
+model::Run with_elapsed_times(model::Run run, int64_t now_ns) {
+    for (auto& range : *run.mutable_indexes())
+        if (range.status() == model::kRunRunning) range.set_finish_time(now_ns);
+    return run;
+}
+
+// Prints why the run has failed or makes no progress. The queue explains a wait for capacity.
+void show_run_problems(Invocation& in, api::Client& client, const model::Run& run) {
+    const auto job = read_job_health(client, run.namespace_(), run.job_id());
+    if (!job) return;
+    auto problems = job_problems(job->health());
+    if (job->health().queued() > 0 && run.counts().contains(std::string(model::kRunWaiting)))
+        std::erase_if(problems, [](const JobProblem& problem) { return problem.alloc_id.empty(); });
+    if (!problems.empty()) in.io.line(problems_with_advice(problems, in.io.width()));
+}
+
 int show_run(Invocation& in, api::Client& client) {
     RunRef ref;
     const auto whole = find_named_run(in, client, ref, false);
@@ -89,7 +106,9 @@ int show_run(Invocation& in, api::Client& client) {
     if (!run->name().empty()) pairs.emplace_back("Name", run->name());
     pairs.emplace_back("Submitted", format_time(run->submit_time()));
     if (run->ended()) pairs.emplace_back("Ended", format_time(run->finish_time()));
-    in.io.line(key_values(pairs) + "\n\n" + indexes_table(*run, in.on("verbose")));
+    const auto shown = in.io.out_is_terminal ? with_elapsed_times(*run, in.io.clock()) : *run;
+    in.io.line(key_values(pairs) + "\n\n" + indexes_table(shown, in.on("verbose")));
+    if (in.io.out_is_terminal && !run->archived()) show_run_problems(in, client, *run);
     if (!run->usage().gpus().empty()) in.io.line("\n" + gpu_usage_table(*run));
     if (run->counts().contains(std::string(model::kRunWaiting)))
         if (const auto lines = queue_explanation(client, run->namespace_(), run->job_id(), in.io.clock());
@@ -141,10 +160,12 @@ int list_runs(Invocation& in) {
     const auto width = in.io.columns ? std::optional(in.io.width()) : std::nullopt;
     if (in.on("csv"))
         for (const auto& line : runs_csv(*runs)) in.io.data_line(line);
+    else if (runs->empty())
+        in.io.line("No runs");
     else
-        in.io.line(runs->empty()
-                       ? "No runs"
-                       : runs_table(*runs, client->options().namespace_name == "*", in.io.clock(), width));
+        in.io.line(
+            runs_table(*runs, client->options().namespace_name == "*", in.io.clock(), width,
+                       width ? queue_notes(*client, *runs, in.io.clock()) : std::vector<std::string>()));
     if (is_cut)
         in.io.warn_line(fmt::format("These are the latest {}{}; -n lists more.", limit,
                                     in.given("n") ? "" : ", and all unfinished runs"));

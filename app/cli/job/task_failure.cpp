@@ -31,8 +31,9 @@ struct FailureEvent {
 
 // Returns the index of the event before the restart policy's first decision, or of the one that marked the
 // allocation unhealthy.
-std::optional<int> first_failure_index(const model::TaskState& state) {
+std::optional<int> first_failure_index(const model::TaskState& state, int64_t since) {
     for (int i = 0; i < state.events_size(); ++i) {
+        if (state.events(i).time() < since) continue;
         const auto& type = state.events(i).type();
         if (type == "Restarting" || type == "Not Restarting") return std::max(0, i - 1);
         if (type == kUnhealthyEvent) return i;
@@ -40,11 +41,12 @@ std::optional<int> first_failure_index(const model::TaskState& state) {
     return std::nullopt;
 }
 
-std::optional<FailureEvent> earliest_failure(std::span<const model::AllocationListStub> allocs) {
+std::optional<FailureEvent> earliest_failure(std::span<const model::AllocationListStub> allocs,
+                                             int64_t since = 0) {
     std::optional<FailureEvent> found;
     for (const auto& alloc : allocs)
         for (const auto& [task, state] : alloc.task_states()) {
-            const auto index = first_failure_index(state);
+            const auto index = first_failure_index(state, since);
             if (!index) continue;
             FailureEvent failure{&alloc, task, &state, *index};
             if (!found || failure.order() < found->order()) found = std::move(failure);
@@ -72,8 +74,8 @@ std::string failing_checks(const api::Client& client, const std::string& alloc_i
 
 }  // namespace
 
-TaskFailure task_failure(const model::AllocationListStub& alloc) {
-    const auto failure = earliest_failure({&alloc, 1});
+TaskFailure task_failure(const model::AllocationListStub& alloc, int64_t since) {
+    const auto failure = earliest_failure({&alloc, 1}, since);
     return failure ? TaskFailure{failure->task, event_text(failure->event())} : TaskFailure();
 }
 

@@ -13,8 +13,8 @@ struct TaskFailure {
     std::string event;  // on one line
 };
 
-// Returns the allocation's earliest failure.
-TaskFailure task_failure(const model::AllocationListStub& alloc);
+// Returns the allocation's earliest failure, of those since the given Unix time in ns.
+TaskFailure task_failure(const model::AllocationListStub& alloc, int64_t since = 0);
 
 // Describes the earliest failure in `allocs`, with `prefix` at the start of each line, or returns an empty
 // string. Scripts read this text, and it needs no diagnosis from the servers.

@@ -94,7 +94,7 @@ std::string gpu_usage_table(const model::Run& run) {
 }
 
 std::string runs_table(const std::vector<model::Run>& runs, bool with_namespace, int64_t now_ns,
-                       std::optional<size_t> terminal_width) {
+                       std::optional<size_t> terminal_width, const std::vector<std::string>& notes) {
     std::vector<Row> rows = {{"ID", "Namespace", "Submitter", "Status", "Exit Code", "Indexes", "GPUs",
                               "Run Time", "Submitted", "Number"}};
     for (const auto& run : runs)
@@ -112,7 +112,7 @@ std::string runs_table(const std::vector<model::Run>& runs, bool with_namespace,
         for (auto& row : rows) row.erase(row.begin() + 1);
     if (!terminal_width) return table(rows);
     return terminal_table(std::move(rows), *terminal_width,
-                          {"Other Devices", "Indexes", "GPUs", "Exit Code", "Submitter", "Run Time"});
+                          {"Other Devices", "Indexes", "GPUs", "Exit Code", "Submitter", "Run Time"}, notes);
 }
 
 std::vector<std::string> runs_csv(const std::vector<model::Run>& runs) {

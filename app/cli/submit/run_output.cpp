@@ -19,6 +19,7 @@ namespace {
 // Each task takes two connections, and agents limit those of one address. Further tasks wait for their turn.
 constexpr size_t kFollowedTasksMax = 16;
 constexpr size_t kHeldLineBytesMax = 1u << 20;
+constexpr auto kSilenceReportedAfter = std::chrono::seconds(3);
 
 // Copies the logs of tasks on worker threads. The attempts of one index are copied one after another.
 class OutputCopier {
@@ -53,7 +54,7 @@ class OutputCopier {
         if (watcher_.has_several_indexes())
             source.label = for_terminal(fmt::format("[{}] ", watcher_.label_of(alloc)));
         source.attempt = ++attempts_[{source.name, task}];
-        if (watcher_.is_service() && has_seen_all_)
+        if (watcher_.is_service() && tracks_earlier_tasks_)
             print_run_note(io_, fmt::format("Task {:?} of allocation {:.8} started on node {:?}", task,
                                             alloc.id(), source.node));
         const std::lock_guard lock(mutex_);
@@ -68,7 +69,7 @@ class OutputCopier {
 
     // Marks the tasks whose allocations were garbage-collected while they were followed.
     void keep_only(const std::set<std::string>& alloc_ids) {
-        has_seen_all_ = true;
+        tracks_earlier_tasks_ = true;
         for (auto& [key, source] : sources_)
             if (!alloc_ids.contains(key.first)) source.logs.state = TaskLogs::State::Unreachable;
     }
@@ -80,6 +81,7 @@ class OutputCopier {
             closed_ = true;
         }
         changed_.notify_all();
+        if (io_.err_is_terminal && !follow_) report_silent_nodes();
         for (auto& worker : std::exchange(workers_, {})) worker.join();
         return complete_;
     }
@@ -93,6 +95,20 @@ class OutputCopier {
         int attempt = 0;
     };
 
+    // Waits for all copies. The servers wait for a node's answer until they take it to be down.
+    void report_silent_nodes() {
+        std::set<std::string> reported;
+        std::unique_lock lock(mutex_);
+        const auto is_done = [this] { return queued_.empty() && busy_.empty(); };
+        for (uint64_t seen = writes_; !changed_.wait_for(lock, kSilenceReportedAfter, is_done);
+             seen = writes_)
+            for (const auto& [key, node] : busy_)
+                if (seen == writes_ && !is_printing_ && reported.insert(node).second)
+                    print_run_note(io_, fmt::format("Waiting for node {:?}, which has the logs and does not "
+                                                    "answer. To check it: drover node status {}",
+                                                    node, shell_word(node)));
+    }
+
     void work() {
         std::unique_lock lock(mutex_);
         while (!closed_ || !queued_.empty()) {
@@ -105,7 +121,7 @@ class OutputCopier {
             }
             const Source& source = **next;
             queued_.erase(next);
-            const auto busy = busy_.emplace(source.name, source.logs.task).first;
+            const auto busy = busy_.emplace(TaskKey(source.name, source.logs.task), source.node).first;
             lock.unlock();
             copy_both(source);
             lock.lock();
@@ -154,7 +170,10 @@ class OutputCopier {
             if (end == 0) return;
             const std::lock_guard lock(output_mutex_);
             const auto text = std::string_view(held).substr(0, end);
+            is_printing_ = true;
             print(merger.add(id, source.label, text));
+            ++writes_;
+            is_printing_ = false;
             held.erase(0, end);
         };
         auto copied = copy_task_log(client, source.logs, is_stdout ? "stdout" : "stderr", follow_, write);
@@ -169,7 +188,7 @@ class OutputCopier {
     const RunWatcher& watcher_;  // only for the owner's thread
     const bool follow_;
     // Only the owner's thread uses these four.
-    bool has_seen_all_ = false;  // every task that had started at the beginning is tracked
+    bool tracks_earlier_tasks_ = false;  // so a further task has started since the command began
     std::map<TaskKey, Source> sources_;
     std::map<TaskKey, int> attempts_;
     std::vector<std::thread> workers_;
@@ -177,12 +196,14 @@ class OutputCopier {
     std::mutex mutex_;
     std::condition_variable changed_;
     std::list<const Source*> queued_;
-    std::set<TaskKey> busy_;
+    std::map<TaskKey, std::string> busy_;  // with their nodes
     bool closed_ = false;
 
     std::mutex output_mutex_;
     LineMerger stdout_lines_, stderr_lines_;
     std::atomic<bool> complete_ = true;
+    std::atomic<uint64_t> writes_ = 0;
+    std::atomic<bool> is_printing_ = false;  // a pager can block that for any time
 };
 
 TaskLogs::State log_state_of(const model::AllocationListStub& alloc, bool run_ended) {

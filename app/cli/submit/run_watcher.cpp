@@ -145,6 +145,10 @@ void RunWatcher::report_repeats() {
     for (const auto& alloc : allocations_) {
         for (const auto& [task, state] : alloc.task_states())
             for (const auto& event : state.events()) report_event(alloc, event);
+        if (alloc.client_status() == model::kAllocClientUnknown && io_.err_is_terminal &&
+            unreachable_nodes_.insert(alloc.node_id()).second)
+            print_run_note(io_, fmt::format("Node {:?} is unreachable, and {} may still be running there",
+                                            alloc.node_name(), subject_of(alloc)));
         if (reported_allocs_.contains(alloc.id())) continue;
         std::string note;
         if (const auto reason = model::describe_interruption(alloc); !reason.empty()) {

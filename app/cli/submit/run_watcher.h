@@ -33,8 +33,8 @@ class RunWatcher {
     Status update(int64_t wait_ns = 10 * kSecond);
     // Reports why the run waits, if that has changed.
     void report_wait();
-    // Reports each attempt that has ended and will be repeated, and each memory kill, once.
-    void report_event(const model::AllocationListStub& alloc, const model::TaskEvent& event);
+    // Reports each attempt that has ended and will be repeated, each memory kill and each unreachable node,
+    // once.
     void report_repeats();
 
     bool is_service() const { return service_; }
@@ -60,6 +60,7 @@ class RunWatcher {
 
  private:
     void report_gpus();
+    void report_event(const model::AllocationListStub& alloc, const model::TaskEvent& event);
     Status read(int64_t wait_ns);
     Status read_service();
     bool requeues(const std::string& group);
@@ -76,7 +77,7 @@ class RunWatcher {
     bool has_several_groups_ = false;
     bool announces_gpus_ = false;
     std::set<std::string> announced_nodes_, announced_warnings_;
-    std::set<std::string> reported_allocs_;
+    std::set<std::string> reported_allocs_, unreachable_nodes_;
     std::set<std::pair<std::string, int64_t>> reported_events_;  // an allocation and the time of its event
     std::optional<model::Job> job_;                              // read at the first interruption
 };

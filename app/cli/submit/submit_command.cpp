@@ -109,6 +109,11 @@ Status forward_run_port(const Invocation& in, const api::Client& client, const R
     return {};
 }
 
+// `docker run` takes the image as its first argument. A program's name hardly ever has a colon.
+bool looks_like_image(const std::string& word) {
+    return word.contains(':') && !word.contains(' ') && !word.starts_with('/') && !word.starts_with('.');
+}
+
 // Exits with kExitNoResult for its own errors, to tell them from the usual exit codes of a command.
 int submit_run(Invocation& in) {
     const auto refuse = [&](const Error& error) {
@@ -131,6 +136,10 @@ int submit_run(Invocation& in) {
     if (in.io.err_is_terminal && in.args.size() == 1 && in.args[0].contains(' ') && !spec->script)
         print_run_note(in.io, "The command is one word with spaces. For a shell line, write: -- sh -c " +
                                   shell_word(in.args[0]));
+    if (in.io.err_is_terminal && !in.given("image") && !spec->script && looks_like_image(in.args[0]))
+        print_run_note(in.io, fmt::format("The command looks like an image. To use one, write: drover submit "
+                                          "-image {} -- COMMAND",
+                                          shell_word(in.args[0])));
     apply_defaults(in, *ns, *spec);
     if (const auto resolved = resolve_dependencies(in, client, *spec); !resolved)
         return refuse(resolved.error());
