@@ -54,8 +54,8 @@ struct Attempt {
     int64_t taken_at = 0;     // when an update, a drain or a rolling restart last took it out of service
     int64_t restart_began_at = 0;
     std::string restart_held_for;  // the latest reason
-    int64_t requeued_at = 0;  // when a shutdown last requeued it in place
-    bool shut_down = false;   // a shutdown ended it, and its gang is to resume
+    int64_t requeued_at = 0;       // when a shutdown last requeued it in place
+    bool shut_down = false;        // a shutdown ended it, and its gang is to resume
     bool met_shutdown =
         false;  // one began before its end was known, even if a stop or a power loss came in between
     bool setup_failed = false, check_failed = false;  // its node's
