@@ -149,10 +149,13 @@ bool Client::power_off() {
             if (attempt.node == node_.name() && process.running) ledger.exit(attempt, process, std::nullopt);
     // A broken disk has stored neither a signal nor an exit status, so these ends look like a power loss.
     for (const auto& [id, runner] : runners)
-        for (auto& process : runner->attempt.processes)
-            if (last_written_ && runner->attempt.reported_at == 0 && process.ended_at >= disk_broke_at_ &&
-                std::exchange(process.told_to_stop, false))
-                process.exit_code.reset();
+        for (auto& process : runner->attempt.processes) {
+            if (!last_written_ || process.ended_at < disk_broke_at_ || !process.told_to_stop) continue;
+            process.exit_is_lost = true;
+            if (runner->attempt.reported_at != 0) continue;
+            process.told_to_stop = false;
+            process.exit_code.reset();
+        }
     if (last_written_) {
         for (const auto& [id, runner] : runners)
             runner->attempt.repeat_allowed |= runner->attempt.reported_at == 0;

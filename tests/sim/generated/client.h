@@ -102,6 +102,7 @@ class Client {
     // Restarts the main task once the servers permit it, as a template does that changed at `since`.
     void request_restart(const std::string& id, int64_t since);
     bool awaits_restart() const { return !memory_.restarts_due.empty(); }
+    bool has_unsent_reports() const { return !memory_.unsent.empty(); }
 
     // For runners.
     void report(const model::Allocation& update);

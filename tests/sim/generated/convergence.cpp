@@ -125,6 +125,8 @@ std::string unsettled(Cluster& cluster) {
             !client.is_healthy() || client.awaits_restart() || !node || !node_ready(*node))
             return client.node().name() + " is not ready";
     for (const auto& client : cluster.clients)
+        if (client.has_unsent_reports()) return client.node().name() + " has something to report";
+    for (const auto& client : cluster.clients)
         for (const auto& [id, runner] : client.runners)
             if (runner->attempt.runs() && runner->machine().wanted() != agent::Wanted::Run)
                 return describe(runner->attempt) + " is stopping";

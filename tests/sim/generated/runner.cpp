@@ -272,7 +272,7 @@ void Runner::perform(const std::string& name, const agent::TaskAction& action) {
         client_.start_process(attempt, name, start->task_id);
         reply(100, task_event::Started{});
     } else if (std::holds_alternative<RecoverTask>(action)) {
-        if (!process || (!process->running && !process->exit_code))
+        if (!process || (!process->running && (!process->exit_code || process->exit_is_lost)))
             return reply(50, task_event::RecoverFailed{"unknown task"});
         reply(50, task_event::Recovered{"", {}, !process->running});
     } else if (std::holds_alternative<WaitTask>(action)) {
