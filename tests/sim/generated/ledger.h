@@ -21,7 +21,7 @@ struct Process {
     std::optional<int> exit_code = {};  // none after a power loss
     int64_t started_at = 0, ended_at = 0;
     bool exit_is_lost = false;  // the node has forgotten it, although the servers were told
-    bool missed_peer = false;  // it exits because another rank has disappeared
+    bool missed_peer = false;   // it exits because another rank has disappeared
 };
 
 // One allocation.
