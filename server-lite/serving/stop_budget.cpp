@@ -216,17 +216,19 @@ int64_t StopBudget::remaining_unproven(const AllocRecord& record) const {
 }
 
 bool StopBudget::is_free(const AllocRecord& record) const {
-    const bool unseen =
-        !record.brief.terminal() && (record.brief.client_status == model::kAllocClientUnknown ||
-                                     model::awaits_missing_node(*record.alloc));
-    return (!unseen || operation_.kind == StopOperation::Drain) && !is_serving(state_, record);
+    // After a restore, the node is about to report it. A drain need not wait for an unreachable node.
+    const bool may_serve_unseen =
+        !record.brief.terminal() && (model::awaits_missing_node(*record.alloc) ||
+                                     (record.brief.client_status == model::kAllocClientUnknown &&
+                                      operation_.kind != StopOperation::Drain));
+    return !may_serve_unseen && !is_serving(state_, record);
 }
 
 std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
     // An allocation whose replacement has started beside it still serves for their replica.
-    const bool stands_in = operation_.kind == StopOperation::Restart && has_surged(*record.alloc);
+    const bool has_successor = operation_.kind == StopOperation::Restart && has_surged(*record.alloc);
     const auto own = replicas_.find(
-        stands_in ? latest_replacement(state_, state_.alloc(record.brief.id))->brief.id : record.brief.id);
+        has_successor ? latest_replacement(state_, state_.alloc(record.brief.id))->brief.id : record.brief.id);
     if (unhealthy_ && operation_.kind == StopOperation::Update)
         return StopRefusal{StopRefusal::Unhealthy, *unhealthy_};
     if (remaining_unproven(record) <= 0)

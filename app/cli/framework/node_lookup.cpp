@@ -3,6 +3,7 @@
 
 #include "base/strings.h"
 #include "cli/framework/resolver.h"
+#include "cli/framework/suggest_name.h"
 #include "cli/framework/support.h"
 
 namespace drover::cli {
@@ -31,16 +32,6 @@ void warn_of_hidden_name(Invocation& in, api::Client& client, const std::string&
     in.io.warn_line(fmt::format(
         "Using node {}, whose ID begins with {}. For the node named {}, use its ID: {}",
         quoted(selected.name()), quoted(typed), quoted(typed), limit_id(named->front().id(), kShortId)));
-}
-
-// Returns a sentence that suggests a node's name, or an empty string.
-std::string similar_node(const Invocation& in, api::Client& client, const std::string& typed) {
-    if (!in.io.err_is_terminal) return "";
-    std::vector<std::string> names;
-    if (const auto stubs = get_list<model::NodeListStub>(client, "/v1/nodes", {{"per_page", "1000"}}))
-        std::ranges::transform(*stubs, std::back_inserter(names), &model::NodeListStub::name);
-    const auto close = closest(typed, names);
-    return close ? fmt::format(". Did you mean {}?", quoted(*close)) : "";
 }
 
 }  // namespace
@@ -88,7 +79,8 @@ std::optional<std::string> resolve_node(Invocation& in, api::Client& client, con
         fail(in, "Name {} matched multiple nodes. Use one of their IDs:\n\n{}", quoted(text),
              node_candidates_table(*named));
     else if (id_query(in, text))  // reports a prefix that is too short
-        fail(in, "No node(s) with prefix {} found{}", quoted(text), similar_node(in, client, text));
+        fail(in, "No node(s) with prefix {} found{}", quoted(text),
+             suggest_name(in, client, "/v1/nodes", &model::NodeListStub::name, text));
     return std::nullopt;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/strings.h"
 #include "cli/framework/namespace_hint.h"
+#include "cli/framework/suggest_name.h"
 #include "cli/output/run_text.h"
 #include "proto/model/model.pb.h"
 
@@ -69,16 +70,6 @@ Result<model::Run> choose_named_run(const Invocation& in, const api::Client& cli
     return std::move(runs.front());
 }
 
-// Returns a sentence that suggests a job's ID, or an empty string.
-std::string similar_job(const Invocation& in, api::Client& client, const std::string& typed) {
-    if (!in.io.err_is_terminal) return "";
-    std::vector<std::string> names;
-    if (const auto stubs = get_list<model::JobListStub>(client, "/v1/jobs", {{"per_page", "1000"}}))
-        std::ranges::transform(*stubs, std::back_inserter(names), &model::JobListStub::id);
-    const auto close = closest(typed, names);
-    return close ? fmt::format(". Did you mean {}?", quoted(*close)) : "";
-}
-
 }  // namespace
 
 Result<model::Run> find_run(const Invocation& in, api::Client& client, const std::string& text) {
@@ -121,7 +112,8 @@ std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const st
         return JobName{run->job_id(), run->namespace_()};
     }
     if (jobs->empty()) {
-        fail(in, "No job(s) with prefix or ID {} found{}", quoted(text), similar_job(in, client, text));
+        fail(in, "No job(s) with prefix or ID {} found{}", quoted(text),
+             suggest_name(in, client, "/v1/jobs", &model::JobListStub::id, text));
         warn_of_unknown_namespace(in, client);
     } else {
         fail(in, "Prefix {} matched multiple jobs\n\n{}", quoted(text),

@@ -12,9 +12,18 @@ void sort_by_index(std::vector<AllocPtr>& records) {
 }
 
 void sort_for_stopping(std::vector<AllocPtr>& records, const Fallback& fallback) {
+    const auto unwanted = [&](const AllocPtr& one) {
+        return std::pair(one->brief.client_terminal, fallback.withholds(*one->job));
+    };
+    std::ranges::stable_sort(records, {}, [&](const AllocPtr& one) {
+        return std::pair(unwanted(one), !one->brief.healthy.value_or(false));
+    });
+    std::set<std::string_view> names;
+    std::set<AllocPtr> duplicates;
+    for (const auto& one : records)
+        if (!names.insert(one->brief.name).second) duplicates.insert(one);
     std::ranges::stable_sort(records, std::greater(), [&](const AllocPtr& one) {
-        return std::tuple(one->brief.client_terminal, fallback.withholds(*one->job),
-                          model::alloc_index(one->brief.name));
+        return std::tuple(unwanted(one), duplicates.contains(one), model::alloc_index(one->brief.name));
     });
 }
 

@@ -13,7 +13,8 @@ namespace drover::server {
 class Fallback;
 
 void sort_by_index(std::vector<AllocPtr>& records);
-// Puts failed allocations first, then those of withheld versions, then the highest indexes.
+// Puts failed allocations first, then those of withheld versions, then those whose name a better one has too,
+// and then the highest indexes.
 void sort_for_stopping(std::vector<AllocPtr>& records, const Fallback& fallback);
 
 class AllocNames {

@@ -12,6 +12,7 @@
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/gang_peers.h"
 #include "tests/sim/generated/scenario.h"
+#include "server-lite/runs/dependencies.h"
 
 namespace drover::server::sim::generated {
 
@@ -436,6 +437,7 @@ void Client::request_restart(const std::string& id, int64_t since) {
         // An edit can follow the grant in the log, and still precede its response.
         while (job && job->job_modify_index() > response.meta().index())
             job = state->job_version(namespace_of(attempt.job_id), attempt.job_id, job->version() - 1);
+        if (job) job = version_to_run(*state, job);
         ledger.note(fmt::format("  {} may restart", describe(attempt)));
         if (const auto record = state ? state->alloc(id) : nullptr; record && record->brief.server_terminal)
             ledger.check("a stopped allocation gets no turn",
