@@ -1,15 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/probe/prober.h"
 
-#include <fcntl.h>
-#include <poll.h>
-#include <unistd.h>
-
-#include <csignal>
 #include <filesystem>
 
 #include "base/strings.h"
-#include "base/subprocess.h"
 
 namespace drover::agent {
 namespace {
@@ -23,11 +17,6 @@ std::string installed_probe() {
            "libexec/drover/drover-probe";
 }
 
-bool has_no_writer(const UniqueFd& pipe) {
-    pollfd state{pipe.get(), POLLIN, 0};
-    return ::poll(&state, 1, 0) > 0;
-}
-
 }  // namespace
 
 Prober::Prober(int64_t timeout_ns, std::string program)
@@ -38,6 +27,7 @@ void Prober::stop() {
     pool_.stop(ThreadPool::Queued::Drop);
     const std::lock_guard lock(mutex_);
     queues_.clear();
+    idle_.clear();
 }
 
 void Prober::run(const Arguments& arguments, Done done) {
@@ -54,35 +44,46 @@ void Prober::serve(const Arguments& arguments) {
     while (!queue.waiting.empty() && !stopping_) {
         const auto callbacks = std::exchange(queue.waiting, {});
         lock.unlock();
-        const auto output = probe(arguments, queue.processes);
+        const auto output = probe(arguments, queue.abandoned);
         for (const auto& done : callbacks)
             if (!stopping_) done(output);
         lock.lock();
     }
     queue.running = false;
-    if (queue.processes.empty()) queues_.erase(arguments);
+    if (queue.abandoned.empty()) queues_.erase(arguments);
 }
 
-Result<std::string> Prober::probe(Arguments arguments, std::vector<UniqueFd>& processes) const {
+std::unique_ptr<ProbeProcess> Prober::take_idle() {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(idle_, std::mem_fn(&ProbeProcess::has_ended));
+    if (idle_.empty()) return nullptr;
+    auto process = std::move(idle_.back());
+    idle_.pop_back();
+    return process;
+}
+
+Result<std::string> Prober::probe(const Arguments& arguments, Processes& abandoned) {
     Error overdue = make_error(Code::DeadlineExceeded, "no response within {}", format_duration(timeout_ns_));
-    std::erase_if(processes, has_no_writer);
-    if (processes.size() >= kAbandonedProbesMax) return overdue;
-    int ends[2];
-    if (::pipe2(ends, O_CLOEXEC) != 0) return Error::from_errno("create a pipe");
-    UniqueFd read_end(ends[0]), write_end(ends[1]);
-    arguments.insert(arguments.begin(), program_);
-    auto ran = run_command(arguments, {.timeout_ns = timeout_ns_,
-                                       .inherited_fd = write_end.get(),
-                                       .death_signal = SIGKILL,
-                                       .given_up = [this] { return stopping_.load(); }});
-    write_end.reset();
-    if (!ran && !has_no_writer(read_end)) processes.push_back(std::move(read_end));
-    if (!ran)
-        return ran.error().code() == Code::DeadlineExceeded ? overdue
-                                                            : Error(Code::Internal, ran.error().message());
-    if (ran->exit_code == 0) return std::move(ran->output);
-    return make_error(Code::Internal, "{} exited with code {}: {}", program_, ran->exit_code,
-                      trim(ran->error_output));
+    std::erase_if(abandoned, std::mem_fn(&ProbeProcess::has_ended));
+    if (abandoned.size() >= kAbandonedProbesMax) return overdue;
+    const int64_t deadline = mono_now() + timeout_ns_;
+    auto process = take_idle();
+    Result<std::string> answer = Error(Code::Unavailable, "no process is idle");
+    if (process) answer = process->ask(arguments, deadline, stopping_);
+    if (!answer && answer.error().code() == Code::Unavailable) {  // an idle one can end at any moment
+        DROVER_TRY(process, ProbeProcess::start(program_));
+        answer = process->ask(arguments, deadline, stopping_);
+    }
+    if (answer) {
+        const std::lock_guard lock(mutex_);
+        idle_.push_back(std::move(process));
+        return answer;
+    }
+    if (answer.error().code() != Code::DeadlineExceeded)
+        return Error(Code::Internal, answer.error().message());
+    process->kill();
+    abandoned.push_back(std::move(process));
+    return overdue;
 }
 
 }  // namespace drover::agent

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs drover-probe with a deadline. Probes with different arguments do not wait for each other, and requests
-// with the same arguments share a process. Thread-safe.
+// Asks drover-probe with a deadline. Probes with different arguments do not wait for each other, and requests
+// with the same arguments share an answer. A process that has answered takes the next request. Thread-safe.
 #pragma once
 #include <atomic>
 #include <functional>
@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "agent/probe/probe_process.h"
 #include "base/clock.h"
-#include "base/fd.h"
 #include "base/result.h"
 #include "base/thread_pool.h"
 
@@ -33,13 +33,15 @@ class Prober {
     void stop();
 
  private:
+    using Processes = std::vector<std::unique_ptr<ProbeProcess>>;
     struct Queue {
         std::vector<Done> waiting;
         bool running = false;
-        std::vector<UniqueFd> processes;  // for each, a pipe that it holds until it exits
+        Processes abandoned;  // killed after their deadline, and perhaps still alive
     };
     void serve(const Arguments& arguments);
-    Result<std::string> probe(Arguments arguments, std::vector<UniqueFd>& processes) const;
+    Result<std::string> probe(const Arguments& arguments, Processes& abandoned);
+    std::unique_ptr<ProbeProcess> take_idle();
 
     static constexpr size_t kThreadsMax = 256;
     const int64_t timeout_ns_;
@@ -47,6 +49,7 @@ class Prober {
     std::atomic<bool> stopping_ = false;
     std::mutex mutex_;
     std::map<Arguments, Queue> queues_;
+    Processes idle_;  // they end by themselves after a while
     ThreadPool pool_{{.threads_max = kThreadsMax}};
 };
 

@@ -7,6 +7,7 @@
 #include <boost/asio/executor_work_guard.hpp>
 
 #include "agent/common/reported_conditions.h"
+#include "agent/probe/testing/scripted_probe.h"
 #include "base/files.h"
 #include "base/uuid.h"
 
@@ -17,7 +18,7 @@ class FailingUserLookups : public testing::Test {
  protected:
     void SetUp() override {
         ASSERT_TRUE(make_dirs(dir_));
-        ASSERT_TRUE(write_file(dir_ + "/probe", fmt::format("#!/bin/sh\nexec cat {}/output\n", dir_), 0700));
+        ASSERT_TRUE(write_file(dir_ + "/probe", scripted_probe(fmt::format("cat {}/output", dir_)), 0700));
     }
     void TearDown() override {
         prober_.stop();

@@ -14,7 +14,7 @@
 namespace drover::agent {
 namespace {
 
-// Counts from the probe's start, and is half of the time that the agent waits for it.
+// Counts from the request, and is half of the time that the agent waits for it.
 constexpr std::chrono::seconds kGroupNamesTimeout(5);
 
 // A directory sends each group with all of its members, which can be slow. A task needs only the IDs.

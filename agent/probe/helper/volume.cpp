@@ -149,17 +149,42 @@ nlohmann::json walk_to_directory(const UniqueFd& root, std::string at, const std
     return nullptr;
 }
 
-// The real and saved user IDs stay, so that the user can neither signal nor trace this process.
-bool assume_ids(const std::string& text) {
-    std::vector<uint32_t> ids;
-    for (const auto& id : split(text, ',')) ids.push_back(static_cast<uint32_t>(parse_uint(id).value_or(0)));
-    if (ids.size() < 2) return false;
-    if (::geteuid() != 0) return ::geteuid() == ids[0];
-    if (::setgroups(ids.size() - 2, ids.data() + 2) != 0 || ::setegid(ids[1]) != 0 || ::seteuid(ids[0]) != 0)
-        return false;
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // a change of IDs clears it
-    return true;
-}
+// Acts as another user while it exists. The real and saved user IDs stay, so that the user can neither signal
+// nor trace this process.
+class AssumedIds {
+ public:
+    explicit AssumedIds(const std::string& text) {
+        std::vector<uint32_t> ids;
+        for (const auto& id : split(text, ','))
+            ids.push_back(static_cast<uint32_t>(parse_uint(id).value_or(0)));
+        if (ids.size() < 2) return;
+        if (::geteuid() != 0) {
+            succeeded_ = ::geteuid() == ids[0];
+            return;
+        }
+        groups_.resize(static_cast<size_t>(std::max(0, ::getgroups(0, nullptr))));
+        changed_ = ::getgroups(static_cast<int>(groups_.size()), groups_.data()) >= 0 &&
+                   ::setgroups(ids.size() - 2, ids.data() + 2) == 0;
+        succeeded_ = changed_ && ::setegid(ids[1]) == 0 && ::seteuid(ids[0]) == 0;
+        ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // a change of IDs clears it
+    }
+    AssumedIds(const AssumedIds&) = delete;
+    AssumedIds& operator=(const AssumedIds&) = delete;
+    ~AssumedIds() {
+        if (!changed_) return;
+        if (::seteuid(0) != 0 || ::setegid(gid_) != 0 || ::setgroups(groups_.size(), groups_.data()) != 0)
+            std::abort();  // the next request must not run as this user
+        ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    }
+
+    bool succeeded() const { return succeeded_; }
+
+ private:
+    const gid_t gid_ = ::getegid();
+    std::vector<gid_t> groups_;
+    bool changed_ = false;
+    bool succeeded_ = false;
+};
 
 }  // namespace
 
@@ -207,7 +232,7 @@ nlohmann::json inspect_directories(const std::string& ids, const std::string& ro
     // Like the driver that mounts it, this opens the volume itself with the agent's rights.
     const UniqueFd volume(::open(root.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
     if (const int error = volume ? 0 : errno; is_outage(error)) return {{"path", root}, {"errno", error}};
-    if (volume && assume_ids(ids))
+    if (const AssumedIds user(ids); volume && user.succeeded())
         for (const char* path : paths)
             if (auto fault = walk_to_directory(volume, root, path); !fault.is_null()) return fault;
     return nlohmann::json::object();

@@ -8,6 +8,7 @@
 #include <future>
 #include <random>
 
+#include "agent/probe/testing/scripted_probe.h"
 #include "base/files.h"
 #include "model/node_conditions.h"
 #include "model/volumes.h"
@@ -21,7 +22,7 @@ class MonitoredVolumes : public testing::Test {
  protected:
     void SetUp() override {
         ASSERT_NE(::mkdtemp(dir_.data()), nullptr);
-        ASSERT_TRUE(write_file(dir_ + "/probe", "#!/bin/sh\nexec cat $2\n", 0700));
+        ASSERT_TRUE(write_file(dir_ + "/probe", scripted_probe("cat $2"), 0700));
         client_.add_host_volume()->set_name("data");
         data().set_path(dir_ + "/data");
         restart();
