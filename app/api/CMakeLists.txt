@@ -67,6 +67,7 @@ drover_room(NAME api PCH FULL DEPS base crypto model ports jobspec http SUBS api
     server/http_server.cpp
     server/message.cpp
     server/page_token.cpp
+    server/public_fields.cpp
     server/rate_limiter.cpp
     server/request.cpp
     server/request_body.cpp

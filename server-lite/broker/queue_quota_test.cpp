@@ -291,6 +291,27 @@ TEST(Replacement, AStoppedAllocationReturnsToReservedNodesOnlyIfItKeepsItsDeadli
     }
 }
 
+TEST(QueueReport, OmittingCapacityKeepsTheOtherRows) {
+    QueueScenario s(2, "", {}, {team_gpu_quota("a", 0, 4)});
+    s.submit("running", 4, 2);
+    s.submit("other", 4, 2, "b");
+    for (int i = 0; i < 30; ++i) s.submit(fmt::format("waits-{}", i), 4, 1, "b");
+    s.submit("limited", 1, 1);
+    s.submit("too-large", 64, 1, "b");
+    const auto state = s.cluster().state();
+    const auto rows = [&](const std::string& omitted) {
+        const auto report = report_queue(state, s.cluster().queue().entries(*state),
+                                         {[](const auto&) { return true; }, "*", "", omitted}, 0);
+        std::string text = fmt::format("{} wait", report.length());
+        for (const auto& job : report.jobs())
+            if (job.reason() != "capacity" || !omitted.empty())
+                text += fmt::format(", {} {} {}", job.job_id(), job.reason(), job.position());
+        return text;
+    };
+    EXPECT_EQ(rows("capacity"), rows(""));
+    EXPECT_TRUE(rows("capacity").ends_with("too-large never-fits 0")) << rows("capacity");
+}
+
 TEST(QueueReport, ListsGpusSubmittersAndHolds) {
     QueueScenario s(2);
     s.submit("running", 1, 4);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/queue_report.h"
 
+#include <unordered_set>
+
 #include "model/dependencies.h"
 #include "model/status.h"
 #include "server-lite/broker/fair_share.h"
@@ -63,9 +65,13 @@ class QueueReport {
     }
 
     void add(model::QueuedJob job) {
-        if (waiting_[job.namespace_()].insert(job.job_id()).second && out_.jobs_size() < kReportedJobsMax &&
-            lists(job.namespace_(), job.job_id()))
+        if (waiting_[job.namespace_()].insert(job.job_id()).second &&
+            has_row(job.namespace_(), job.job_id(), job.reason()))
             *out_.add_jobs() = std::move(job);
+    }
+
+    bool has_row(const std::string& ns, const std::string& job_id, const std::string& reason) const {
+        return out_.jobs_size() < kReportedJobsMax && reason != filter_.omit_reason && lists(ns, job_id);
     }
 
     // Adds waiting allocations of a group, which may be null, to the row.
@@ -93,18 +99,21 @@ class QueueReport {
     void add_blocked(const model::Job& job, const QueueEntry& entry) {
         const auto forecast = forecast_for(job, entry);
         const auto reason = queue_blocker(*entry.eval, forecast);
+        const bool has_position = reason.kind != "never-fits" && filter_.readable(job.namespace_());
+        if (has_position) out_.set_length(out_.length() + 1);
+        blocked_.insert(&job);
+        const bool predicts = filter_.omit_reason != "capacity" || entry.reserves();
+        if (!predicts && reason.kind == filter_.omit_reason)
+            return static_cast<void>(waiting_[job.namespace_()].insert(job.id()));
         auto row = queued_job(job, reason.kind, reason.description);
+        if (has_position) row.set_position(out_.length());
         row.set_waiting_since(entry.since);
         row.set_aged(entry.age_level > 0);
         row.set_covered(lists(job.namespace_(), job.id()) && is_covered(*state_, job, *entry.eval));
         for (const auto& [group, metric] : entry.eval->failed_tg_allocs())
             count(row, job, model::find_group(job, group), metric.coalesced_failures() + 1);
-        if (row.reason() != "never-fits" && filter_.readable(job.namespace_())) {
-            out_.set_length(out_.length() + 1);
-            row.set_position(out_.length());
-        }
         const std::pair lane(job.namespace_(), job.node_pool());
-        if (forecast.outcome() == model::Forecast::FITS && uses_fair_share(*state_)) {
+        if (predicts && forecast.outcome() == model::Forecast::FITS && uses_fair_share(*state_)) {
             // A forecast does not know when a node that the job avoids opens again.
             if (!forecast.estimated() && !unpredictable_.contains(lane) && row.reason() != "failed-node")
                 row.set_expected_start(std::max(now_, forecast.start()));
@@ -119,32 +128,35 @@ class QueueReport {
 
     // Adds the jobs that do not request capacity yet. A job is listed with the first reason that applies.
     void add_held() {
-        std::vector<JobPtr> partly_held;
+        std::vector<JobPtr> others, partly_held;
         state_->jobs.each([&](std::string_view, const JobPtr& job) {
+            if (!blocked_.contains(job.get())) others.push_back(job);
+        });
+        for (const auto& job : others) {
             if (job->type() != model::kJobTypeBatch || job->stop() || job->status() == model::kJobStatusDead)
-                return;
+                continue;
             const auto summary = state_->summary(job->namespace_(), job->id());
-            if (!summary || !summary->has_controls()) return;
+            if (!summary || !summary->has_controls()) continue;
             if (summary->controls().held())
                 add_user_hold(*job);
             else
                 partly_held.push_back(job);
-        });
+        }
         for (const auto& job : jobs_awaiting_dependencies(*state_)) {
             auto row = queued_job(*job, "dependency", dependency_hold(*state_, *job));
             for (const auto& group : job->task_groups()) count(row, *job, &group, group.count());
             add(std::move(row));
         }
-        state_->jobs.each([&](std::string_view, const JobPtr& job) {
-            if (!lists(job->namespace_(), job->id()) || held_by_array_limit(*state_, *job) == 0) return;
+        for (const auto& job : others) {
+            if (!lists(job->namespace_(), job->id()) || held_by_array_limit(*state_, *job) == 0) continue;
             auto row =
                 queued_job(*job, "array-limit", "it runs as many allocations as max_concurrent allows");
             for (const auto& group : job->task_groups())
                 count(row, *job, &group, held_by_array_limit(*state_, *job, group));
             add(std::move(row));
-        });
+        }
         for (const auto& job : partly_held) add_user_hold(*job);
-        state_->jobs.each([&](std::string_view, const JobPtr& job) { add_delay(*job); });
+        for (const auto& job : others) add_delay(*job);
     }
 
     // Lists a batch job that waits for its start time, for paired indexes, for the end of a reschedule delay,
@@ -229,7 +241,8 @@ class QueueReport {
     model::QueueContext ahead_;  // the forecasts so far
     // The namespaces and pools in which an earlier job has allocations that no forecast covers.
     std::set<std::pair<std::string, std::string>> unpredictable_;
-    std::map<std::string, std::set<std::string>> waiting_;  // job IDs by namespace
+    std::map<std::string, std::unordered_set<std::string>> waiting_;  // job IDs by namespace
+    std::unordered_set<const model::Job*> blocked_;
     cluster::QueueStatus out_;
 };
 

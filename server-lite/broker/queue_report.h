@@ -11,6 +11,9 @@ struct QueueFilter {
     std::function<bool(const std::string&)> readable;  // the namespaces that count toward positions
     std::string ns = "*";                              // the namespace to list
     std::string job_id = {};                           // the job to list; all if empty
+    // Jobs that wait for this reason are not listed. Without "capacity", no forecast relies on the forecasts
+    // before it, which is much cheaper, and so only jobs with a reservation get an expected start.
+    std::string omit_reason = {};
 };
 
 cluster::QueueStatus report_queue(const StatePtr& state, const std::vector<QueueEntry>& entries,

@@ -238,7 +238,8 @@ constexpr Route kClusterRoutes[] = {
          .param("submitters")
          .param("ended_after")
          .param("indexes")
-         .returns("runs")},
+         .returns("runs")
+         .offers_protobuf()},
     {"PUT", "/v1/runs/node-sizes",
      rpc<cluster::NodeSizesRequest>("Runs.NodeSizes").body().on_error(fail_run_request)},
     {"GET", "/v1/run/**",

@@ -4,6 +4,7 @@
 #include "api/testing/http_fixture.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "proto/cluster/runs.pb.h"
 
 namespace drover::api {
 namespace {
@@ -20,6 +21,28 @@ TEST_F(HttpServerTest, WhatIsHereIsAnsweredInAnyRegion) {
     start();
     EXPECT_HAS(get(fmt::format("/v1/client/fs/ls/{}?region=mars", node_.alloc)), "200 OK");
     EXPECT_HAS(get("/v1/client/stats?region=mars&node_id=" + node_.id), "200 OK");
+}
+
+TEST_F(HttpServerTest, RunsInProtobufHideWhatJsonHides) {
+    cluster_.on<cluster::RunListRequest, cluster::RunListResponse>(
+        "Runs.List", [](const auto&) -> Result<cluster::RunListResponse> {
+            cluster::RunListResponse response;
+            auto& run = *response.add_runs();
+            run.set_job_id("train");
+            (*run.mutable_counts())["running"] = 2;
+            run.set_owner_identity("secret");
+            auto& index = *run.add_indexes();
+            model::RunIndex::GetReflection()->MutableUnknownFields(&index)->AddLengthDelimited(999, "secret");
+            return response;
+        });
+    start();
+    EXPECT_HAS(get("/v1/runs"), R"("JobID":"train")");
+    const auto reply = get("/v1/runs", "Accept: application/x-protobuf\r\n");
+    EXPECT_HAS(reply, "Content-Type: application/x-protobuf");
+    EXPECT_FALSE(reply.contains("secret"));
+    cluster::RunListResponse list;
+    ASSERT_TRUE(list.ParseFromString(reply.substr(reply.find("\r\n\r\n") + 4)));
+    EXPECT_EQ(list.runs(0).counts().at("running"), 2);
 }
 
 // Whatever asks the cluster says which region is meant: no route forgets it.

@@ -3,7 +3,9 @@
 
 #include <span>
 
+#include "api/client/media_types.h"
 #include "api/server/context.h"
+#include "api/server/public_fields.h"
 #include "base/strings.h"
 
 namespace drover::api {
@@ -95,13 +97,20 @@ bool RpcRoute::read_inputs(const ExchangePtr& exchange, Message& request) const 
     return true;
 }
 
-void RpcRoute::reply(const ExchangePtr& exchange, const Message& response, bool is_read) const {
+void RpcRoute::reply(const ExchangePtr& exchange, Message& response, bool is_read) const {
     if (empty_reply_) return exchange->reply_empty();
     const auto& reflection = *response.GetReflection();
     Headers headers;
     if (is_read && meta_headers_) {
         const auto& meta = reflection.GetMessage(response, declared_field(response, "meta"));
         headers = meta_headers(static_cast<const cluster::QueryMeta&>(meta));
+    }
+    if (offers_protobuf_) headers.emplace_back("Vary", "Accept");
+    if (offers_protobuf_ && exchange->request.header("accept") == kProtobufMediaType) {
+        keep_public_fields(response);
+        return exchange->reply({.content_type = std::string(kProtobufMediaType),
+                                .headers = std::move(headers),
+                                .body = response.SerializeAsString()});
     }
     if (!output_) return exchange->reply_json(model::json::encode(response), std::move(headers));
     const auto* field = declared_field(response, output_);

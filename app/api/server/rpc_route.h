@@ -41,6 +41,8 @@ class RpcRoute {
     constexpr RpcRoute returns(const char* field) const { return with(&RpcRoute::output_, field); }
     // Replies with 404 if that field, which must be singular, is unset.
     constexpr RpcRoute or_404(const char* text) const { return with(&RpcRoute::not_found_, text); }
+    // Replies to a request that accepts kProtobufMediaType with the whole response in that encoding.
+    constexpr RpcRoute offers_protobuf() const { return with(&RpcRoute::offers_protobuf_, true); }
     constexpr RpcRoute returns_nothing() const { return with(&RpcRoute::empty_reply_, true); }
     constexpr RpcRoute without_meta_headers() const { return with(&RpcRoute::meta_headers_, false); }
     // Replaces Exchange::fail() for the RPC's errors.
@@ -64,7 +66,7 @@ class RpcRoute {
     }
 
     bool read_inputs(const ExchangePtr& exchange, Message& request) const;
-    void reply(const ExchangePtr& exchange, const Message& response, bool is_read) const;
+    void reply(const ExchangePtr& exchange, Message& response, bool is_read) const;
 
     const char* method_;
     Prototype request_;
@@ -75,6 +77,7 @@ class RpcRoute {
     ErrorHandler on_error_ = nullptr;
     bool reads_body_ = false;
     bool empty_reply_ = false;
+    bool offers_protobuf_ = false;
     bool meta_headers_ = true;
 };
 

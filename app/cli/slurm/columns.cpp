@@ -14,6 +14,12 @@ namespace drover::cli::slurm {
 std::string Column::cell(std::string_view value, bool cuts) const {
     if (width == 0) return std::string(value) + suffix;
     const size_t shown = cuts ? width : value.size();
+    if (std::ranges::all_of(value,
+                            [](char c) { return c >= ' ' && c <= '~'; })) {  // one column for each byte
+        std::string text(value.substr(0, shown));
+        text.insert(right ? 0 : text.size(), width - std::min(width, text.size()), ' ');
+        return text += suffix;
+    }
     return right ? fmt::format("{:>{}.{}}{}", value, width, shown, suffix)
                  : fmt::format("{:<{}.{}}{}", value, width, shown, suffix);
 }

@@ -18,14 +18,14 @@ Result<model::JobDependency> dependency_on(const std::string& id, JobRequest& jo
         make_error(Code::NotFound, "--dependency: namespace {:?} has no job {}", job.ns.name(), id);
     if (runs.empty()) return missing;
     model::JobDependency dependency;
-    dependency.set_job_id(runs[0].job_id());
-    if (const uint64_t offset = parse_uint(parts[0]).value_or(0) - runs[0].number(); offset > 0)
+    dependency.set_job_id(runs[0]->job_id());
+    if (const uint64_t offset = parse_uint(parts[0]).value_or(0) - runs[0]->number(); offset > 0)
         dependency.set_index(static_cast<int64_t>(offset));
     if (parts.size() == 1 || parts[1] == "*") return dependency;
     const int64_t value = parse_int(parts[1]).value_or(-1);
-    const auto values = parse_number_list(runs[0].array_values()).value_or(std::vector<int64_t>());
+    const auto values = parse_number_list(runs[0]->array_values()).value_or(std::vector<int64_t>());
     const auto found = std::ranges::find(values, value);
-    if (runs[0].max_concurrent() == 0 || (!values.empty() && found == values.end())) return missing;
+    if (runs[0]->max_concurrent() == 0 || (!values.empty() && found == values.end())) return missing;
     dependency.set_index(values.empty() ? value : found - values.begin());
     return dependency;
 }
@@ -53,9 +53,9 @@ Status add_singleton(JobRequest& job) {
     if (job.spec.singleton) return {};
     DROVER_TRY(const auto runs, list_runs(job.client, {{"mine", "true"}, {"unfinished", "true"}}));
     for (const auto& run : runs) {
-        if (run.name() != job.spec.name) continue;
+        if (run->name() != job.spec.name) continue;
         model::JobDependency dependency;
-        dependency.set_job_id(run.job_id());
+        dependency.set_job_id(run->job_id());
         dependency.set_after("any");
         add_dependency(std::move(dependency), job.spec);
     }

@@ -5,12 +5,14 @@
 
 #include <set>
 
+#include "api/client/media_types.h"
 #include "base/number_list.h"
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
 #include "cli/submit/run_spec.h"
 #include "model/runs.h"
+#include "proto/cluster/runs.pb.h"
 
 namespace drover::cli::slurm {
 namespace {
@@ -71,7 +73,7 @@ void add_allocation(JobRow& row, const model::RunIndex& index) {
     if (!index.alloc_id().empty()) row.alloc_ids.push_back(index.alloc_id());
 }
 
-JobRow whole_row(const std::shared_ptr<const model::Run>& run) {
+JobRow whole_row(const RunPtr& run) {
     JobRow row;
     row.run = run;
     auto& result = row.result;
@@ -156,14 +158,28 @@ std::string JobRow::id() const {
                               : fmt::format("{}_[{}]", run->number(), array_text());
 }
 
-Result<std::vector<model::Run>> list_runs(api::Client& client, api::QueryParams query) {
+Result<std::vector<RunPtr>> list_runs(api::Client& client, api::QueryParams query) {
     query.emplace_back("per_page", "100000");
-    DROVER_TRY(const auto reply, retry_while_unavailable([&] { return client.get("/v1/runs", query); }));
-    return read_list<model::Run>(reply.body);
+    const std::string protobuf(api::kProtobufMediaType);
+    DROVER_TRY(auto reply, retry_while_unavailable([&] {
+                   return client.ask("GET", "/v1/runs", query, {{"accept", protobuf}});
+               }));
+    const auto arena = std::make_shared<google::protobuf::Arena>();
+    auto& list = *google::protobuf::Arena::CreateMessage<cluster::RunListResponse>(arena.get());
+    if (reply.headers["content-type"] != protobuf) {
+        auto add = [&]() -> google::protobuf::Message& { return *list.add_runs(); };
+        DROVER_CHECK(
+            model::json::decode_list(reply.body, add).context("failed to decode the server's response"));
+    } else if (!list.ParseFromString(reply.body)) {
+        return Error(Code::Internal, "failed to decode the server's response");
+    }
+    std::vector<RunPtr> runs;
+    runs.reserve(static_cast<size_t>(list.runs_size()));
+    for (const auto& run : list.runs()) runs.emplace_back(arena, &run);
+    return runs;
 }
 
-std::vector<JobRow> rows_of(model::Run listed) {
-    const auto run = std::make_shared<const model::Run>(std::move(listed));
+std::vector<JobRow> rows_of(const RunPtr& run) {
     std::vector<JobRow> rows;
     const auto& ranges = run->indexes();
     if (run->max_concurrent() == 0 || (!ranges.empty() && ranges[0].group() != ranges.rbegin()->group())) {
@@ -201,13 +217,13 @@ Result<std::vector<JobRow>> find_jobs(const std::vector<std::string>& ids, api::
     query.emplace_back("indexes", "true");
     DROVER_TRY(auto client, connect_to("*"));
     DROVER_TRY(auto runs, list_runs(client, std::move(query)));
-    std::map<uint64_t, model::Run*> latest;  // a job has a record for each time that it ran
+    std::map<uint64_t, RunPtr> latest;  // a job has a record for each time that it ran
     for (auto& run : runs)
-        if (run.number() != 0) latest.try_emplace(run.number(), &run);
+        if (run->number() != 0) latest.try_emplace(run->number(), std::move(run));
     std::vector<JobRow> rows;
     rows.reserve(latest.size());
     for (const auto& [number, run] : latest)
-        for (auto& row : rows_of(std::move(*run))) {
+        for (auto& row : rows_of(run)) {
             row.named_whole = ids.empty() || wanted.numbers.contains(number);
             if (row.named_whole || wanted.numbers.contains(row.number()) ||
                 (!row.values.empty() && wanted.values[number].contains(row.values[0])))
@@ -238,7 +254,8 @@ Result<std::vector<JobRow>> select_jobs(const Options& options, const std::vecto
     DROVER_TRY(auto rows, find_jobs(ids, std::move(query)));
     std::erase_if(rows, [&](const JobRow& row) {
         return lacks(states, row.state) ||
-               std::ranges::all_of(split(row.partition(), ','), std::bind_front(lacks, pools)) ||
+               (!pools.empty() &&
+                std::ranges::all_of(split(row.partition(), ','), std::bind_front(lacks, pools))) ||
                lacks(accounts, row.run->namespace_()) ||
                (!nodes.empty() && std::ranges::find_first_of(nodes, row.nodes) == nodes.end());
     });
@@ -246,19 +263,18 @@ Result<std::vector<JobRow>> select_jobs(const Options& options, const std::vecto
 }
 
 void merge_pending(std::vector<JobRow>& rows) {
-    std::vector<JobRow> merged;
-    merged.reserve(rows.size());
+    auto end = rows.begin();
     for (auto& row : rows) {
-        auto* last = merged.empty() ? nullptr : &merged.back();
+        auto* last = end == rows.begin() ? nullptr : &*(end - 1);
         if (last && last->run == row.run && row.state == "PENDING" &&
             last->result.status() == row.result.status()) {
             last->indexes.push_back(row.indexes[0]);
             last->values.push_back(row.values[0]);
-        } else {
-            merged.push_back(std::move(row));
+        } else if (auto& kept = *end++; &kept != &row) {
+            kept = std::move(row);
         }
     }
-    rows = std::move(merged);
+    rows.erase(end, rows.end());
 }
 
 std::string_view short_state(std::string_view state) {

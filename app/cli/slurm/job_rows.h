@@ -9,8 +9,10 @@ namespace drover::cli::slurm {
 
 inline constexpr int64_t kQueueMemorySeconds = 3600;  // for how long `squeue --states` lists ended jobs
 
+using RunPtr = std::shared_ptr<const model::Run>;
+
 struct JobRow {
-    std::shared_ptr<const model::Run> run;
+    RunPtr run;
     std::vector<int64_t> indexes, values;  // of an array; several after merge_pending()
     std::string_view state;                // such as "PENDING"; empty if a large record lacks it
     model::RunIndex result;
@@ -28,8 +30,8 @@ struct JobRow {
     bool ended() const { return state != "PENDING" && state != "RUNNING"; }
 };
 
-Result<std::vector<model::Run>> list_runs(api::Client& client, api::QueryParams query);
-std::vector<JobRow> rows_of(model::Run listed);
+Result<std::vector<RunPtr>> list_runs(api::Client& client, api::QueryParams query);
+std::vector<JobRow> rows_of(const RunPtr& run);
 // Searches all namespaces for IDs such as "12", "12_3" or "12_[3-5]". Without IDs, finds all. Oldest first.
 Result<std::vector<JobRow>> find_jobs(const std::vector<std::string>& ids, api::QueryParams query = {});
 // Also applies the options that select by user, name, state, partition, account and node.

@@ -201,7 +201,8 @@ TEST(SlurmRows, ACollectedArrayListsAllItsValues) {
     range.set_status("failed");
     range.mutable_usage()->set_memory_kills(1);
     std::string text;
-    for (const auto& row : rows_of(run)) text += fmt::format("{} {} {};", row.id(), row.number(), row.state);
+    for (const auto& row : rows_of(std::make_shared<model::Run>(run)))
+        text += fmt::format("{} {} {};", row.id(), row.number(), row.state);
     EXPECT_EQ(text, "10_2 10 COMPLETED;10_4 11 OUT_OF_MEMORY;10_6 12 COMPLETED;");
 }
 
@@ -272,7 +273,7 @@ TEST(SlurmRows, ALargeRecordGivesNoStateRatherThanAFalseOne) {
     listed.set_attempts(1);
     std::vector<std::string> cells;
     FieldReader reader(FieldStyle::Accounting);
-    for (const auto& row : rows_of(run))
+    for (const auto& row : rows_of(std::make_shared<model::Run>(run)))
         cells.push_back(std::string(row.state) + "|" + find_job_field("Elapsed")->read(reader, row));
     EXPECT_THAT(cells, ElementsAre("COMPLETED|", "FAILED|", "|", "|"));
 }

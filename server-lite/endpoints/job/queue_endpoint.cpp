@@ -15,13 +15,10 @@ void register_queue_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_
             if (!evaluations) return no_leader_error();
             const auto redactor = e.redactor(request.query(), state);
             const QueueFilter filter{[&](const std::string& ns) { return redactor.can_read_jobs(ns); },
-                                     scope.requested_namespace(), request.job_id()};
+                                     scope.requested_namespace(), request.job_id(), request.omit_reason()};
             *response.mutable_queue() =
                 report_queue(std::make_shared<const State>(state), evaluations->batch.entries(state), filter,
                              e.replica().runtime.unix_now());
-            auto& jobs = *response.mutable_queue()->mutable_jobs();
-            const auto is_omitted = [&](const auto& job) { return job.reason() == request.omit_reason(); };
-            jobs.erase(std::remove_if(jobs.begin(), jobs.end(), is_omitted), jobs.end());
             return {};
         });
 }
