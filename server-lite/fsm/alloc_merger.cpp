@@ -68,6 +68,17 @@ bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen)
            seen.client_status() == model::kAllocClientComplete && counts_for_job(*record.job, seen);
 }
 
+// Returns true if `seen` runs an index again that has succeeded in the restored version. The restore undoes
+// the edit or retry that started it. A gang's member may be needed by the others.
+bool repeats_success(const State& state, const AllocRecord& earlier, const model::Job& version,
+                     const model::Allocation& seen) {
+    const auto* group = model::find_group(version, seen.task_group());
+    return has(state, Feature::RestoredPoststop) && version.type() == model::kJobTypeBatch && group &&
+           group->gang().empty() && !model::terminal(seen) &&
+           earlier.job->job_modify_index() == version.job_modify_index() &&
+           earlier.brief.end_cause == model::END_SUCCEEDED;
+}
+
 }  // namespace
 
 void AllocMerger::merge(const model::Node& node, model::HeldAllocation held, const JobPtr& runs) {
@@ -183,6 +194,7 @@ void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, 
                              !rival->brief.terminal() &&
                              rival->job->job_modify_index() == version->job_modify_index();
         if (rival->brief.create_index >= created && !repeats) return;
+        if (repeats_success(state, *rival, *version, seen)) return;
     }
     for (const auto& id : std::exchange(slot, {})) {
         stop(state.alloc(id), model::STOP_REPLACED_SINCE_SNAPSHOT);
@@ -245,8 +257,11 @@ void AllocMerger::end_predecessors(const model::Job& job, const model::Allocatio
         const bool missing =
             node && node->restore().awaited() && node->id() != seen.node_id() && !may_be_waiting;
         if (record->brief.create_index >= seen.create_index()) continue;
+        // The client of a complete allocation would skip its poststop tasks.
         if (!may_have_finished && (missing || record->brief.client_terminal))
-            stop(record, model::STOP_REPLACED_SINCE_SNAPSHOT, model::kAllocClientComplete);
+            stop(record, model::STOP_REPLACED_SINCE_SNAPSHOT,
+                 has(w_.state(), Feature::RestoredPoststop) ? model::kAllocClientLost
+                                                            : model::kAllocClientComplete);
         else if (has_claim && !record->brief.terminal() && record->brief.node_id != seen.node_id())
             stop(record, model::STOP_REPLACED_SINCE_SNAPSHOT);  // it writes to an abandoned volume
     }

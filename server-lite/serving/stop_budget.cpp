@@ -227,8 +227,9 @@ bool StopBudget::is_free(const AllocRecord& record) const {
 std::optional<StopRefusal> StopBudget::check(const AllocRecord& record) const {
     // An allocation whose replacement has started beside it still serves for their replica.
     const bool has_successor = operation_.kind == StopOperation::Restart && has_surged(*record.alloc);
-    const auto own = replicas_.find(
-        has_successor ? latest_replacement(state_, state_.alloc(record.brief.id))->brief.id : record.brief.id);
+    const auto own =
+        replicas_.find(has_successor ? latest_replacement(state_, state_.alloc(record.brief.id))->brief.id
+                                     : record.brief.id);
     if (unhealthy_ && operation_.kind == StopOperation::Update)
         return StopRefusal{StopRefusal::Unhealthy, *unhealthy_};
     if (remaining_unproven(record) <= 0)

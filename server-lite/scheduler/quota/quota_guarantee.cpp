@@ -14,6 +14,19 @@ bool is_about_to_be_lost(const State& state, const AllocRecord& record) {
     return !record.brief.terminal() && node && node->status() == model::kNodeStatusDown;
 }
 
+// Returns true if an allocation on the node has preempted the job. One whose victim was garbage-collected
+// counts if it could have done so.
+bool was_preempted_on(const State& state, const model::Job& job, std::string_view node_id) {
+    const auto may_be_of_job = [&](const std::string& id) {
+        const auto victim = state.alloc(id);
+        return !victim || (victim->brief.job_id == job.id() && victim->brief.ns == job.namespace_());
+    };
+    return std::ranges::any_of(state.node_allocs(node_id), [&](const AllocPtr& other) {
+        return !other->brief.terminal() && other->job->priority() - job.priority() >= kPreemptionDelta &&
+               std::ranges::any_of(other->alloc->preempted_allocations(), may_be_of_job);
+    });
+}
+
 }  // namespace
 
 bool is_covered(const State& state, const model::Job& job, const model::Evaluation& blocked) {
@@ -143,7 +156,13 @@ bool Guarantees::covers(const Victim& victim, std::span<const VictimPtr> taken) 
 }
 
 bool Guarantees::protects(const Victim& victim, std::span<const VictimPtr> taken) const {
-    return job_.type() != model::kJobTypeSystem && !is_teammate(victim) && covers(victim, taken);
+    if (is_teammate(victim) || !covers(victim, taken)) return false;
+    // A system job that passed its own eviction on could start a cycle: the covered work would reclaim from
+    // the evictor, which would preempt the system job again.
+    return job_.type() != model::kJobTypeSystem ||
+           std::ranges::any_of(victim.allocs, [&](const AllocPtr& one) {
+               return was_preempted_on(state_, job_, one->brief.node_id);
+           });
 }
 
 bool Guarantees::yields(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken) const {

@@ -38,7 +38,7 @@ class Guarantees {
 
     // In these two, `taken` are victims that have been chosen but not counted yet.
     // Returns true if the job must not preempt the victim, because another quota's guarantee covers it.
-    // System jobs ignore this protection.
+    // A system job ignores this protection, except on a node where it was preempted itself.
     bool protects(const Victim& victim, std::span<const VictimPtr> taken = {}) const;
     // Returns true if the victim must give way to `claim`, once its minimum run time is over.
     bool yields(const Victim& victim, const Claim& claim, std::span<const VictimPtr> taken = {}) const;

@@ -9,10 +9,10 @@
 #include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/restart.pb.h"
 #include "proto/cluster/restore.pb.h"
+#include "server-lite/runs/dependencies.h"
 #include "tests/sim/generated/availability.h"
 #include "tests/sim/generated/gang_peers.h"
 #include "tests/sim/generated/scenario.h"
-#include "server-lite/runs/dependencies.h"
 
 namespace drover::server::sim::generated {
 

@@ -344,8 +344,10 @@ void GpuChecks::check_victim_order(const GpuView& after, const Unit& victim, con
     if (victim.team() == claimant.team() && used + std::ssize(victim.gpus) > after.quota(victim.team()).limit)
         return;
     const auto is_spared = [&](const Unit& unit) {
-        return unit.kind == Unit::Kind::Requeueable && unit.team() != claimant.team() &&
-               after.unit_of(unit.allocs[0]->brief.id);
+        const auto* left = after.unit_of(unit.allocs[0]->brief.id);
+        // The plan's other placements can have taken all that its team borrowed.
+        return unit.kind == Unit::Kind::Requeueable && unit.team() != claimant.team() && left &&
+               after.is_uncovered(*left);
     };
     const auto had_choice = [&](const GpuView& view) {
         return !view.fits_idle_gpus(*request) && view.can_claim(*request, view.time, is_spared);

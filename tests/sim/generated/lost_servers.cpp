@@ -41,6 +41,14 @@ bool was_not_awaited(const State& saved, const State& state, const Attempt& atte
            std::ranges::any_of(state.job_allocs(alloc.namespace_(), alloc.job_id()), replaces);
 }
 
+// Returns true if an edit or a retry, which the restore undoes, has made the attempt repeat a success.
+bool repeats_success(const Ledger& ledger, const Attempt& attempt) {
+    return std::ranges::any_of(ledger.attempts, [&](const auto& other) {
+        return other.second.slot == attempt.slot && other.second.placed_at < attempt.placed_at &&
+               other.second.succeeded();
+    });
+}
+
 }  // namespace
 
 void Observer::check_run_numbers(const model::Job& job) {
@@ -74,13 +82,19 @@ bool User::lose_servers() {
         intent.held_since.clear();
         intent.launched_by_hand = true;
     }
-    for (auto& [id, attempt] : ledger_.attempts)
+    for (auto& [id, attempt] : ledger_.attempts) {
         attempt.abandoned = attempt.released = attempt.repeat_allowed = true;
+        const auto is_untouched = [](const Process& one) {
+            return one.task == "main" && one.running && !one.told_to_stop;
+        };
+        if (std::ranges::any_of(attempt.processes, is_untouched)) attempt.taken_at = 0;
+    }
 
     cluster_.wait(10);
     for (const auto* attempt : wanted)
         ledger_.check("a restore keeps the tasks that its snapshot wants",
                       cluster_.state()->alloc(attempt->id) || attempt->has_failed_process() ||
+                          repeats_success(ledger_, *attempt) ||
                           was_not_awaited(*snapshot_, *cluster_.state(), *attempt),
                       describe(*attempt));
     return true;
