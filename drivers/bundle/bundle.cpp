@@ -30,15 +30,17 @@ json mount(std::string destination, std::string type, std::string source, std::v
             {"options", std::move(options)}};
 }
 
-// A bind mount with what is mounted below its source. "ro" alone is about the top one: what lies below would stay
-// writable, but for "rro" and its like. Kernels before 5.12 have no call for those.
+// A bind mount with what is mounted below its source. "ro" alone is about the top one: what lies below would
+// stay writable, but for "rro" and its like. Kernels before 5.12 have no call for those. A file has no
+// submounts, and crun 1.8 refuses those options for it.
 json bind_mount(std::string destination, std::string source, const std::vector<std::string>& options,
-                const std::vector<std::string>& source_options = {}) {
+                const std::vector<std::string>& source_options = {}, bool is_file = false) {
     static const bool recursive = ::syscall(SYS_mount_setattr, -1, nullptr, 0, nullptr, 0) != 0 && errno != ENOSYS;
     std::vector<std::string> all = {"rbind"};
     for (const std::string& option : options) {
         all.push_back(option);
-        if (recursive && (option == "ro" || option == "nosuid" || option == "nodev" || option == "noexec"))
+        if (recursive && !is_file &&
+            (option == "ro" || option == "nosuid" || option == "nodev" || option == "noexec"))
             all.push_back("r" + option);
     }
     for (const std::string& option : source_options)
@@ -84,9 +86,9 @@ json all_mounts(const Bundle& bundle) {
         if (overlay.noexec) out.back()["options"].push_back("noexec");
     }
     for (const BindMount& bind : bundle.mounts)
-        out.push_back(bind.type.empty()
-                          ? bind_mount(bind.destination, bind.source, bind.options, bind.source_options)
-                          : mount(bind.destination, bind.type, bind.source, bind.options));
+        out.push_back(bind.type.empty() ? bind_mount(bind.destination, bind.source, bind.options,
+                                                     bind.source_options, bind.is_file)
+                                        : mount(bind.destination, bind.type, bind.source, bind.options));
     return out;
 }
 

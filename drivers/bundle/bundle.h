@@ -28,6 +28,7 @@ struct BindMount {
     // The task must be able to run these files even if the agent's directories are mounted noexec.
     bool holds_programs = false;
     std::vector<std::string> source_options = {};  // set by write_config(); not applied to submounts
+    bool is_file = false;                          // likewise
     friend bool operator==(const BindMount&, const BindMount&) = default;
 };
 

@@ -26,6 +26,9 @@ Status find_source_options(Bundle& bundle) {
             return std::move(found).error().context("mount " + mount.destination);
         }
         mount.source_options = std::move(found->options);
+        struct stat info {};
+        // trusted path: only its type is read
+        mount.is_file = ::stat(mount.source.c_str(), &info) == 0 && !S_ISDIR(info.st_mode);
         // In a user namespace, the kernel refuses to drop any.
         if (mount.holds_programs && !bundle.id_map) std::erase(mount.source_options, "noexec");
     }

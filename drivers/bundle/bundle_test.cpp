@@ -37,6 +37,13 @@ const json* find(const json& list, const char* key, const std::string& value) {
     return nullptr;
 }
 
+TEST(OciBundle, AFileGetsNoRecursiveOptions) {
+    Bundle with_file = bundle();
+    with_file.mounts = {{.source = "/bin/sh", .destination = "/sh", .options = {"ro"}, .is_file = true}};
+    const json config = json::parse(config_json(with_file));
+    EXPECT_EQ(config["mounts"].back()["options"], json({"rbind", "ro"}));
+}
+
 TEST(OciBundle, DescribesTheContainer) {
     json config = json::parse(config_json(bundle()));
     EXPECT_EQ(config["process"]["args"], json({"/bin/sh", "-c", "exit"}));
