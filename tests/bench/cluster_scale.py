@@ -71,7 +71,9 @@ def upgrade_server() -> Results:
     with tempfile.TemporaryDirectory() as directory:
         subprocess.run([bench_program("server_bench"), "old-state", "1000", directory], check=True)
         seconds, = run("server_bench", f"start {directory}", r"first write answered after ([\d.]+) s")
-    return {"The same start with an upgrade to the newest feature level: time to the first write, s": seconds}
+    pause, = run("server_bench", "rise 1000", r"rose in ([\d.]+) s")
+    return {"The same start with an upgrade from the first feature level: time to the first write, s": seconds,
+            "Rise from the previous feature level with that state: pause of writes, s": pause}
 
 
 def unblock_job() -> Results:

@@ -6,6 +6,7 @@
 //                                         directory: in memory, as agent -dev
 //     server_bench state MB DIRECTORY     makes a state of that size there, of allocations that have run
 //     server_bench old-state MB DIRECTORY the same at the first feature level, which a start must migrate
+//     server_bench rise MB                how long the rise to the newest feature level pauses such a state
 //     server_bench start DIRECTORY        how long a server takes to start with what is there, and to answer
 //     server_bench containers NODES COUNT DIRECTORY
 //                                         how long until COUNT allocations run on NODES played clients
@@ -139,6 +140,7 @@ cmd::Command placements(const model::Job& job, const model::Node& node, int coun
     return command;
 }
 
+// Without a directory, times the rise to the next feature level instead of saving the state.
 Status make_state(uint64_t megabytes, const std::string& dir, uint32_t feature_level) {
     StateStore store;
     Fsm fsm(store);
@@ -168,6 +170,13 @@ Status make_state(uint64_t megabytes, const std::string& dir, uint32_t feature_l
         job.set_namespace_("default");
         put(command);
         put(placements(job, nodes[jobs++ % nodes.size()], 500));
+    }
+    if (dir.empty()) {
+        const int64_t start = mono_now();
+        level.mutable_feature_level()->set_level(feature_level + 1);
+        put(level);
+        fmt::print("the level rose in {:.3f} s\n", static_cast<double>(mono_now() - start) / 1e9);
+        return {};
     }
     // A server refuses a snapshot that has no log beside it.
     DROVER_CHECK(raft::RaftStore::open(dir + "/server", new_uuid()));
@@ -282,6 +291,8 @@ int main(int argc, char** argv) {
         if (!made) fmt::print(stderr, "{}\n", made.error().message());
         return made ? 0 : 1;
     }
+    if (argc == 3 && argv[1] == std::string_view("rise"))
+        return make_state(parse_uint(argv[2]).value_or(1), "", model::kFeatureLevel - 1) ? 0 : 1;
     if (argc == 3 && argv[1] == std::string_view("start")) return time_start(argv[2]), 0;
     if (argc == 5 && argv[1] == std::string_view("containers"))
         containers(parse_uint(argv[2]).value_or(1), parse_uint(argv[3]).value_or(1), argv[4]);

@@ -44,6 +44,7 @@ def configure(commit: str) -> Path:
             run("tar", "-C", staging, "-xf", archive)
             Path(staging, commit).rename(tree)
     if not (tree / "build/dev/build.ninja").exists():
+        run(SOURCE / "tools/setup", "history")
         run("cmake", "-S", tree, "--preset", "dev")
     return tree
 

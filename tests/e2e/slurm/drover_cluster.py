@@ -63,6 +63,7 @@ class LoginHost:
 
 class DroverCluster(BatchCluster):
     server_config = 'server { heartbeat_grace = "1h" }'
+    client_config = ""
     site_policy = SITE_POLICY
 
     def start(self) -> None:
@@ -115,8 +116,9 @@ class DroverCluster(BatchCluster):
             for i in range(GPUS)))
         env = {"LD_LIBRARY_PATH": nvml, "DROVER_FAKE_GPUS": str(gpus), "HWLOC_SYNTHETIC": f"pack:1 core:{CPUS} pu:1",
                "LD_PRELOAD": f"{self.root}/cores.so"}
-        return self.agent(CLIENT.format(name=name, memory=MEMORY_MB, features=FEATURES[name], **paths), env=env,
-                          server=False, servers=[f"{BRIDGE_ADDRESS}:{self.server.rpc}"], host=self.nodes[name])
+        config = CLIENT.format(name=name, memory=MEMORY_MB, features=FEATURES[name], **paths) + self.client_config
+        return self.agent(config, env=env, server=False, servers=[f"{BRIDGE_ADDRESS}:{self.server.rpc}"],
+                          host=self.nodes[name])
 
     def agent(self, config: str, **options: Any) -> TokenAgent:
         agent = TokenAgent("acl { enabled = true }\n" + config, **options)

@@ -21,8 +21,6 @@ SlurmdSpoolDir={root}/spool-%n
 SlurmdPidFile=/run/slurmd-%n.pid
 SlurmdParameters=config_overrides
 MailProg=/bin/true
-ProctrackType=proctrack/linuxproc
-TaskPlugin=task/none
 SelectType=select/cons_tres
 SelectTypeParameters=CR_Core_Memory
 DefMemPerCPU=1000
@@ -39,6 +37,7 @@ ACCOUNTING = "DbdHost=localhost\nSlurmUser=root\nStorageType=accounting_storage/
 class SlurmCluster(BatchCluster):
     settings = "SchedulerParameters=batch_sched_delay=0,sched_interval=1,bf_interval=2\n"
     accounting_settings = ""
+    task_plugins = "ProctrackType=proctrack/linuxproc\nTaskPlugin=task/none\n"
 
     def start(self) -> None:
         require((PACKAGES / "installed").exists(), "Slurm is not unpacked (run tests/e2e/slurm/install)")
@@ -80,14 +79,15 @@ class SlurmCluster(BatchCluster):
         nodes = "".join(f"NodeName={name} CPUs={CPUS} RealMemory={MEMORY_MB} Gres=gpu:a100:{GPUS} Features={features}\n"
                         for name, features in FEATURES.items())
         # Slurm reserves the partition name "default".
-        config = CONFIG.format(root=self.root) + self.settings + nodes + "PartitionName=primary Nodes=ALL Default=YES\n"
+        config = CONFIG.format(root=self.root) + self.task_plugins + self.settings + nodes
+        config += "PartitionName=primary Nodes=ALL Default=YES\n"
         config += "PartitionName=debug Nodes=node2 MaxTime=30 DefCpuPerGPU=3\nPartitionName=fast Nodes=node1\n"
         self.env["PARTITION"] = "primary"
         self.write("etc/slurm/slurm.conf", config)
         self.write("etc/slurm/slurmdbd.conf", ACCOUNTING + self.accounting_settings, 0o600)
         self.write("etc/slurm/gres.conf", f"Name=gpu Type=a100 File={self.root}/gpu[0-{GPUS - 1}]\n")
         for index in range(GPUS):
-            os.mknod(self.root / f"gpu{index}", stat.S_IFCHR | 0o644, os.stat(os.devnull).st_rdev)
+            os.mknod(self.root / f"gpu{index}", stat.S_IFCHR | 0o644, os.stat("/dev/full").st_rdev)
 
     def start_database(self) -> None:
         (self.root / "database").mkdir()
