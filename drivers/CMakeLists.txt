@@ -24,6 +24,7 @@ drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUB
     bundle/container_driver.cpp
     bundle/etc_files.cpp
     bundle/root_files.cpp
+    bundle/shared_roots.cpp
     bundle/root_guards.cpp
     bundle/runtime.cpp
     bundle/seccomp.cpp
@@ -66,6 +67,7 @@ drover_test(NAME drivers LIBS drover_drivers_bundle
     bundle/bundle_test.cpp
     bundle/id_map_test.cpp
     bundle/runtime_test.cpp
+    bundle/shared_roots_test.cpp
     bundle/task_bundle_test.cpp
     bundle/task_files_test.cpp
     bundle/trial_test.cpp

@@ -23,6 +23,7 @@
 #include "drivers/bundle/root_guards.h"
 #include "drivers/bundle/runtime.h"
 #include "drivers/bundle/seccomp.h"
+#include "drivers/bundle/shared_roots.h"
 #include "drivers/bundle/task_files.h"
 #include "drivers/bundle/trial.h"
 #include "drivers/bundle/user_namespace.h"
@@ -56,8 +57,8 @@ Status check_work_dir(const std::string& work_dir, const std::vector<ViewEntry>&
 
 // The runtime would create missing mount points, but not in a user namespace. Paths below the root's existing
 // entries are left to it, since they belong to what is mounted there.
-Status make_mount_points(const Bundle& bundle) {
-    DROVER_TRY(const auto dir, Directory::open(bundle.root));
+Status make_mount_points(const std::string& root, const Bundle& bundle) {
+    DROVER_TRY(const auto dir, Directory::open(root));
     for (const BindMount& mount : bundle.mounts) {
         // trusted path: no file access
         const std::string path = std::filesystem::path(mount.destination).lexically_normal();
@@ -96,6 +97,27 @@ Status merge_mount_points(const std::vector<sdk::Mount>& mounts, const std::stri
         DROVER_CHECK(add_mount_point({dir + name, path, is_directory}, hidden, host));
     }
     return {};
+}
+
+// Returns true if neither the task, nor a hook, nor the set-up of a user namespace changes the root.
+bool has_constant_root(const Bundle& bundle) {
+    return !bundle.writable_root && bundle.hooks.empty() && bundle.overlays.empty() && !bundle.id_map;
+}
+
+// Lists all that decides what the root contains. Only the tasks of one job share a root.
+std::string root_layout(const sdk::TaskConfig& task, const HostView& host, const Bundle& bundle) {
+    std::string text = fmt::format("{:?} {:?}\n", task.namespace_name, task.job_id);
+    for (const auto& entry : host.entries)
+        text += fmt::format("{:?} {}\n", entry.destination, entry.is_directory);
+    for (const auto& link : host.symlinks) text += fmt::format("{:?} {:?}\n", link.destination, link.target);
+    for (const auto& mount : bundle.mounts)
+        text += fmt::format("{:?} {:?} {}\n", mount.destination, mount.type,
+                            mount.type.empty() && Directory::open(mount.source + "/").has_value());
+    return text;
+}
+
+SharedRoots roots_beside(const std::string& bundle_dir) {
+    return SharedRoots(bundle_dir.substr(0, bundle_dir.rfind('/')) + "-roots");
 }
 
 Status open_root_to_all_users(const Bundle& bundle) {
@@ -406,8 +428,15 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_CHECK(add_to_bundle(etc_files, dir, bundle));
     show_own_cgroup(limits, bundle);
     bundle.writable_root = isolation.readonly_rootfs != true;
-    DROVER_CHECK(make_root(bundle.root, host, kMountPoints));
-    DROVER_CHECK(make_mount_points(bundle));
+    const auto build_root = [&](const std::string& root) -> Status {
+        DROVER_CHECK(make_root(root, host, kMountPoints));
+        return make_mount_points(root, bundle);
+    };
+    if (has_constant_root(bundle)) {
+        DROVER_TRY(bundle.root, roots_beside(dir).acquire(root_layout(task, host, bundle), dir, build_root));
+    } else {
+        DROVER_CHECK(build_root(bundle.root));
+    }
     if (bundle.writable_root) DROVER_CHECK(open_root_to_all_users(bundle));
     // With readonly_rootfs = false, all changes are discarded with the instance.
     if (!isolation.readonly_rootfs.has_value())
@@ -446,7 +475,9 @@ Status ContainerDriver::cleanup(const std::string& task_id) {
     if (const auto kept = root_files(dir).keep(task_id, writable_dir(dir));
         !kept && kept.error().system_errno() != ENOSPC)
         return kept;
-    return remove_bundle(dir);
+    DROVER_CHECK(remove_bundle(dir));
+    roots_beside(dir).remove_unused();
+    return {};
 }
 
 }  // namespace drover::drivers::oci

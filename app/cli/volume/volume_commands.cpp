@@ -28,7 +28,7 @@ plugin_id = "mkdir"
 #   value     = "r1"
 # }
 
-# Without these parameters, only root can access the directory.
+# Without these parameters, root owns the directory, and tasks get access through a POSIX ACL.
 parameters = {
   mode = "0770"
   uid  = 65534

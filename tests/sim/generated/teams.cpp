@@ -77,11 +77,11 @@ bool edit_for_owner(Cluster& cluster, const std::string& person, model::Job chan
     request.mutable_write()->set_auth_token(secret_of(*cluster.state(), person));
     const bool accepted = cluster.call("Job.Register", request);
     const auto after = cluster.state()->job(before.namespace_(), before.id());
-    cluster.ledger.check(
-        "another person's edit keeps the owner",
-        !accepted || (after->submitter() == before.submitter() &&
-                      after->task_groups(0).tasks(0).user() == before.task_groups(0).tasks(0).user()),
-        before.id());
+    cluster.ledger.check("another person's edit keeps the owner",
+                         !accepted || before.submitter() == person ||
+                             (after->submitter() == before.submitter() &&
+                              after->task_groups(0).tasks(0).user() == before.task_groups(0).tasks(0).user()),
+                         before.id());
     cluster.ledger.check("a teammate changes no run", !accepted || person != "tom", before.id());
     return accepted;
 }
