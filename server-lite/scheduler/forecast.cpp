@@ -312,7 +312,9 @@ class Forecaster {
         if (quota_.within_guarantee_at == kNeverEnds && !fits_beside_guarantees(state_, job_, lasting_use()))
             return false;
         const auto& previous = queue_.previous();
-        if (previous.holds_guarantee() && (out_.start() <= previous.start() || out_.overrides() > 0))
+        const bool waits_only_for_turn = out_.start() <= now_ && !out_.estimated();
+        if (previous.holds_guarantee() &&
+            (out_.start() <= previous.start() || waits_only_for_turn || out_.overrides() > 0))
             return true;
         const auto ends_last = [&](const AllocEnding& one) { return one.end.time == out_.start(); };
         return std::ranges::any_of(quota_.endings, ends_last) &&
