@@ -77,11 +77,12 @@ bool edit_for_owner(Cluster& cluster, const std::string& person, model::Job chan
     request.mutable_write()->set_auth_token(secret_of(*cluster.state(), person));
     const bool accepted = cluster.call("Job.Register", request);
     const auto after = cluster.state()->job(before.namespace_(), before.id());
+    // The user of an owner without a mapping is only a part of the job, which the edit has removed.
+    const bool keeps_user =
+        !cluster.state()->namespaces.get(before.namespace_())->runs().users().contains(before.submitter()) ||
+        after->task_groups(0).tasks(0).user() == before.task_groups(0).tasks(0).user();
     cluster.ledger.check("another person's edit keeps the owner",
-                         !accepted || before.submitter() == person ||
-                             (after->submitter() == before.submitter() &&
-                              after->task_groups(0).tasks(0).user() == before.task_groups(0).tasks(0).user()),
-                         before.id());
+                         !accepted || (after->submitter() == before.submitter() && keeps_user), before.id());
     cluster.ledger.check("a teammate changes no run", !accepted || person != "tom", before.id());
     return accepted;
 }
