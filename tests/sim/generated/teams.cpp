@@ -71,18 +71,19 @@ bool map_users(Cluster& cluster) {
 bool edit_for_owner(Cluster& cluster, const std::string& person, model::Job changed) {
     const auto before = changed;
     cluster::JobRegisterRequest request;
-    for (auto& group : *changed.mutable_task_groups())
-        for (auto& task : *group.mutable_tasks()) task.clear_user();
+    // Only a mapped owner's user is absent from the job file.
+    if (cluster.state()->namespaces.get(before.namespace_())->runs().users().contains(before.submitter()))
+        for (auto& group : *changed.mutable_task_groups())
+            for (auto& task : *group.mutable_tasks()) task.clear_user();
     *request.mutable_job() = std::move(changed);
     request.mutable_write()->set_auth_token(secret_of(*cluster.state(), person));
     const bool accepted = cluster.call("Job.Register", request);
     const auto after = cluster.state()->job(before.namespace_(), before.id());
-    // The user of an owner without a mapping is only a part of the job, which the edit has removed.
-    const bool keeps_user =
-        !cluster.state()->namespaces.get(before.namespace_())->runs().users().contains(before.submitter()) ||
-        after->task_groups(0).tasks(0).user() == before.task_groups(0).tasks(0).user();
-    cluster.ledger.check("another person's edit keeps the owner",
-                         !accepted || (after->submitter() == before.submitter() && keeps_user), before.id());
+    cluster.ledger.check(
+        "another person's edit keeps the owner",
+        !accepted || (after->submitter() == before.submitter() &&
+                      after->task_groups(0).tasks(0).user() == before.task_groups(0).tasks(0).user()),
+        before.id());
     cluster.ledger.check("a teammate changes no run", !accepted || person != "tom", before.id());
     return accepted;
 }
