@@ -30,6 +30,7 @@ void CandidateNodes::add_eligible(const State& state, Seeded& seeded, const Futu
         if (taken.back()) eligible_by_datacenter_[node.datacenter()] += kind.nodes;
     }
     std::vector<const NodeCache::Entry*> sorted;
+    sorted.reserve(cache_->entries.size());
     for (const auto& entry : cache_->entries)
         if (taken[entry.kind] || (future && future->returned_nodes.contains(entry.id)))
             sorted.push_back(&entry);
@@ -41,6 +42,13 @@ void CandidateNodes::add_eligible(const State& state, Seeded& seeded, const Futu
     all_.reserve(sorted.size());
     const NodeUsage* idle = &state.usage_of("");
     for (const size_t at : order) {
+        // In random order, each entry of a large cluster misses the CPU's cache.
+        constexpr size_t kPrefetchDistance = 8;
+        if (const size_t ahead = all_.size() + kPrefetchDistance; ahead < order.size()) {
+            __builtin_prefetch(&sorted[order[ahead]]->id);
+            __builtin_prefetch(&sorted[order[ahead]]->conditions);
+            __builtin_prefetch(&by_id_[order[ahead]]);
+        }
         const auto& entry = *sorted[at];
         any_gpus_ |= entry.has_gpus;
         by_id_[at] = {entry.id, all_.size()};
