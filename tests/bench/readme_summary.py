@@ -23,7 +23,7 @@ SOURCES = (
     Source("Pulling and starting a 2 GiB image", "gzip", "s", "Nomad with Docker"),
     Source("Short tasks without isolation", "Short batch tasks per second", "per second"),
     Source("Failover after the leader's crash", "From `kill -9` of the leader", "s"),
-    Source("An array of 1,000 trivial trials", "Array of 1,000", "s", "Slurm"),
+    Source("An array of 1,000 trivial trials, isolated", "Array of 1,000", "s", "Slurm with cgroups"),
 )
 
 

@@ -57,10 +57,12 @@ class DroverWithCrun(DroverCluster):
     def start(self) -> None:
         self.overlay(PACKAGES / "usr", "/usr")
         unified = "/sys/fs/cgroup/unified"
-        if os.path.ismount(unified):  # crun refuses a host with both cgroup versions
-            run("umount", "--lazy", unified)
-            self.callback(run, "mount", "-t", "cgroup2", "cgroup2", unified)
+        if not os.path.ismount(unified):
+            return super().start()
+        # crun refuses a host with both cgroup versions. It still writes below that path, so the files are discarded.
+        run("mount", "-t", "tmpfs", "tmpfs", unified)
         super().start()
+        self.callback(run, "umount", "--lazy", unified)
 
 
 def job_of_sbatch(cluster: DroverCluster, arguments: str, directory: Path | None = None) -> dict[str, Any]:
