@@ -232,6 +232,14 @@ std::string limit_minutes_field(FieldReader& /*in*/, const JobRow& row) {
     return limit == 0 ? "UNLIMITED" : std::to_string((limit - 1) / kMinute + 1);
 }
 
+std::vector<model::QueuedJob> read_queue_entries(FieldReader::Entries wanted) {
+    cluster::QueueStatus status;
+    if (auto client = connect_to("*"))
+        static_cast<void>(client->get_message(
+            "/v1/queue", status, {{"omit_reason", wanted == FieldReader::Entries::All ? "" : "capacity"}}));
+    return {status.jobs().begin(), status.jobs().end()};
+}
+
 using In = FieldReader&;
 using Of = const JobRow&;
 
@@ -315,13 +323,15 @@ Result<JobField> find_job_field(const std::string& name) {
                       name, name.size() == 1 ? "%i, %j or %T" : "JobID, JobName or State");
 }
 
+void FieldReader::prefetch_queue() {
+    prefetched_ = std::async(read_queue_entries, Entries::Unusual);  // deferred if no thread can start
+}
+
 const model::QueuedJob& FieldReader::queued(const JobRow& row, Entries wanted) {
     if (queue_entries_ != Entries::All && std::exchange(queue_entries_, wanted) != wanted) {
-        cluster::QueueStatus status;
-        if (auto client = connect_to("*"))
-            static_cast<void>(client->get_message(
-                "/v1/queue", status, {{"omit_reason", wanted == Entries::All ? "" : "capacity"}}));
-        for (const auto& job : status.jobs()) queue_[{job.namespace_(), job.job_id()}] = job;
+        const bool is_prefetched = wanted == Entries::Unusual && prefetched_.valid();
+        for (auto& job : is_prefetched ? prefetched_.get() : read_queue_entries(wanted))
+            queue_[{job.namespace_(), job.job_id()}] = job;
     }
     const auto found = queue_.find({row.run->namespace_(), row.run->job_id()});
     return found == queue_.end() ? model::QueuedJob::default_instance() : found->second;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The fields that squeue, sacct and scontrol can print about a job.
 #pragma once
+#include <future>
+
 #include "cli/slurm/job_rows.h"
 #include "proto/model/queue.pb.h"
 
@@ -29,6 +31,8 @@ class FieldReader {
     // cheaper, and lacks the jobs that only wait for capacity.
     enum class Entries : uint8_t { Unusual, All };
     const model::QueuedJob& queued(const JobRow& row, Entries wanted);
+    // Begins to read the unusual entries, so that the servers work on both of a listing's requests at once.
+    void prefetch_queue();
 
     const FieldStyle style;
     const int64_t now = unix_now();
@@ -37,6 +41,7 @@ class FieldReader {
     const model::Run* loaded_ = nullptr;
     model::Job job_;
     std::optional<Entries> queue_entries_;
+    std::future<std::vector<model::QueuedJob>> prefetched_;
     std::map<std::pair<std::string, std::string>, model::QueuedJob> queue_;  // by namespace and ID
 };
 

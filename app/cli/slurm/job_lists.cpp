@@ -108,6 +108,9 @@ Result<int> squeue(Call& call) {
     api::QueryParams query = {{"unfinished", "true"}};
     if (options.has("states"))
         query = {{"ended_after", std::to_string(unix_now() / kSecond - kQueueMemorySeconds)}};
+    FieldReader reader(FieldStyle::Queue);
+    const auto shows_reason = [](const JobField& field) { return field.names.starts_with("Reason"); };
+    if (ids.empty() && std::ranges::any_of(fields, shows_reason)) reader.prefetch_queue();
     DROVER_TRY(auto rows, select_jobs(options, ids, query));
     if (rows.empty() && options.list("jobs").size() == 1) {
         DROVER_TRY(const auto known, find_jobs(ids));
@@ -116,15 +119,16 @@ Result<int> squeue(Call& call) {
     if (!options.has("states")) std::erase_if(rows, std::mem_fn(&JobRow::ended));
     if (options.has("start") && !options.has("states"))
         std::erase_if(rows, [](const JobRow& row) { return row.state != "PENDING"; });
-    std::ranges::stable_partition(rows, [](const JobRow& row) { return row.state == "PENDING"; });
     if (!options.has("array")) merge_pending(rows);
+    std::vector<const JobRow*> listed(rows.size());
+    std::ranges::transform(rows, listed.begin(), [](const JobRow& row) { return &row; });
+    std::ranges::stable_partition(listed, [](const JobRow* row) { return row->state == "PENDING"; });
     std::vector<std::string> lines;
     if (!options.has("noheader")) lines.push_back(text);
-    FieldReader reader(FieldStyle::Queue);
-    for (const auto& row : rows) {
+    for (const auto* row : listed) {
         auto& line = lines.emplace_back();
         for (size_t at = 0; at < columns.size(); ++at)
-            line += columns[at].cell(fields[at].read ? fields[at].read(reader, row) : "",
+            line += columns[at].cell(fields[at].read ? fields[at].read(reader, *row) : "",
                                      !fields[at].queue_heading.starts_with("TIME"));
     }
     if (!lines.empty()) call.io.data_line(join(lines, "\n"));

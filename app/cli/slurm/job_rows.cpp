@@ -264,15 +264,17 @@ Result<std::vector<JobRow>> select_jobs(const Options& options, const std::vecto
 
 void merge_pending(std::vector<JobRow>& rows) {
     auto end = rows.begin();
+    JobRow* pending = nullptr;  // the last such row that is kept
     for (auto& row : rows) {
-        auto* last = end == rows.begin() ? nullptr : &*(end - 1);
-        if (last && last->run == row.run && row.state == "PENDING" &&
-            last->result.status() == row.result.status()) {
-            last->indexes.push_back(row.indexes[0]);
-            last->values.push_back(row.values[0]);
-        } else if (auto& kept = *end++; &kept != &row) {
-            kept = std::move(row);
+        if (pending && pending->run == row.run && row.state == "PENDING" &&
+            pending->result.status() == row.result.status()) {
+            pending->indexes.push_back(row.indexes[0]);
+            pending->values.push_back(row.values[0]);
+            continue;
         }
+        auto& kept = *end++;
+        if (&kept != &row) kept = std::move(row);
+        if (kept.state == "PENDING") pending = &kept;
     }
     rows.erase(end, rows.end());
 }
