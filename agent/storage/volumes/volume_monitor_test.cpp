@@ -181,11 +181,9 @@ TEST(ReplacedVolumes, AreReportedForADay) {
 
 TEST_F(MonitoredVolumes, UnderAutofsAreUnavailableWhileNoEarlierMountWorks) {
     // The file named like the command has the result, and "volume-tried" that of a probe with automounts.
-    ASSERT_TRUE(write_file(
-        dir_ + "/probe",
-        fmt::format("#!/bin/sh\ncd {}\n[ $1$3 = volume/home/bob ] && exec cat volume-tried\nexec cat $1\n",
-                    dir_),
-        0700));
+    const auto command =
+        fmt::format("cd {}; [ $1$3 = volume/home/bob ] && exec cat volume-tried; cat $1", dir_);
+    ASSERT_TRUE(write_file(dir_ + "/probe", scripted_probe(command), 0700));
     const auto stage = [this](const char* file, const char* fields) {
         ASSERT_TRUE(
             write_file(join_path(dir_, file), fmt::format(R"({{"file_system": "autofs", {}}})", fields)));
