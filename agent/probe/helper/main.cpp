@@ -10,11 +10,13 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <iostream>
 #include <span>
+#include <utility>
 
 #include "agent/probe/helper/gpu.h"
 #include "agent/probe/helper/users.h"
@@ -31,8 +33,15 @@ constexpr std::chrono::minutes kLifetime(1);
 // A slower request may have left a blocked thread behind.
 constexpr std::chrono::seconds kSlowRequest(1);
 
+bool has_every_user(const nlohmann::json& accounts, std::span<char*> users) {
+    return std::ranges::all_of(users, [&](const char* user) {
+        return accounts.contains(user) && !accounts[user].contains("error") &&
+               !text_at(accounts[user], "name").empty();
+    });
+}
+
 // Prints the answer. Returns the exit code.
-int answer(std::span<char*> arguments) {
+int answer(std::span<char*> arguments, bool is_first = true) {
     const std::string_view command = arguments.size() > 1 ? arguments[0] : "";
     nlohmann::json result;
     if (command == "volume") {
@@ -41,6 +50,8 @@ int answer(std::span<char*> arguments) {
         result = inspect_directories(arguments[1], arguments[2], arguments.subspan(3));
     } else if (command == "users") {
         result = inspect_users(arguments.subspan(1));
+        // A missing user fails the task, so the agent must ask a process that has the current modules.
+        if (!is_first && !has_every_user(result, arguments.subspan(1))) return 1;
     } else {
         std::fputs(
             "usage: drover-probe volume PATH [AUTOMOUNT...] | directories IDS ROOT PATH... | users USER... | "
@@ -65,6 +76,7 @@ int serve() {
     using Clock = std::chrono::steady_clock;
     const auto end = Clock::now() + kLifetime;
     pollfd input{STDIN_FILENO, POLLIN, 0};
+    bool is_first = true;
     do {  // the first request is awaited however long it takes, because the agent does not repeat it
         auto request = read_request();
         if (request.empty()) break;
@@ -72,7 +84,7 @@ int serve() {
         arguments.reserve(request.size());
         for (auto& argument : request) arguments.push_back(argument.data());
         const auto began = Clock::now();
-        if (const int code = answer(arguments); code != 0) return code;
+        if (const int code = answer(arguments, std::exchange(is_first, false)); code != 0) return code;
         if (Clock::now() > std::min(end, began + kSlowRequest)) break;
     } while (::poll(&input, 1, kIdleMs) > 0);
     return 0;
