@@ -30,7 +30,7 @@ Result<std::string> SharedRoots::acquire(const std::string& layout, const std::s
     DROVER_TRY(const auto all, Directory::open(dir_));
     for (uint64_t hash = fnv64(layout.data(), layout.size());; ++hash) {
         const std::string name = fmt::format("{:016x}", hash), file = join_path(name, kRootLayout);
-        const std::string root = join_path(dir_, name + "/root");
+        std::string root = join_path(dir_, name + "/root");
         if (const auto found = all.find(file); !found) {
             if (found.error().code() != Code::NotFound) return found.error();
             DROVER_CHECK(all.remove_all(name));
