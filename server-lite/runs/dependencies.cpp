@@ -87,7 +87,9 @@ Status add_namesakes(const State& state, const model::Job& job,
     constexpr size_t kNamesakesMax = 1000;
     if (!job.singleton() || only_launches_children(job)) return {};
     const auto existing = state.job(job.namespace_(), job.id());
-    if (existing && state.job_of_live_alloc(job.namespace_(), job.id())) return {};
+    const bool is_running = existing && state.job_of_live_alloc(job.namespace_(), job.id());
+    if (is_running && existing->singleton() && existing->name() == job.name()) return {};
+    const size_t named_dependencies = statuses.size();
     state.jobs.scan_prefix(pair_key(job.namespace_(), ""), [&](std::string_view, const JobPtr& other) {
         const bool is_earlier = !existing || other->create_index() < existing->create_index();
         if (other->name() != job.name() || !is_earlier || other->submitter() != job.submitter() ||
@@ -98,6 +100,10 @@ Status add_namesakes(const State& state, const model::Job& job,
         status.set_after(std::string(model::kAfterAny));
         status.set_status(std::string(model::kDependencyWaiting));
     });
+    if (is_running && statuses.size() > named_dependencies)
+        return make_error(Code::InvalidArgument,
+                          "job {:?} is already running, so it cannot wait for job {:?}: stop it first",
+                          job.id(), statuses.back().job_id());
     if (statuses.size() <= kNamesakesMax) return {};
     return make_error(Code::ResourceExhausted,
                       "singleton {:?} would wait for {} runs, expected at most {}: submit it later",
